@@ -22,6 +22,9 @@ INSTALL := $(BIN)/uv pip install --quiet --python $(BIN)/python
 ## Running
 
 help: ## this list; comments in the Makefile explain the variables of each target
+	@echo For every contributor
+	@for name in run check test test-all docs bench; do \
+		awk -F ':.* ## ' -v name=$$name '$$1 == name { printf "  %-20s%s\n", $$1, $$2 }' Makefile; done
 	@awk -F ':.* ## ' '/^## / { print "\n" substr($$0, 4) } /^[a-z0-9-]+:.* ## / { printf "  %-20s%s\n", $$1, $$2 }' Makefile
 
 CONFIG := actcd/config/single-node.yaml
@@ -151,7 +154,7 @@ interop: compiled ## Kubernetes' tests of its storage and API server, and the re
 	INTEROP_SERVER=$(INTEROP_SERVER) go -C tests/interop tool gotestsum --format pkgname --hide-summary skipped --rerun-fails \
 		--jsonfile $(abspath build/interop.json) \
 		--packages './... $(STORAGE)/etcd3 $(STORAGE)/cacher $(STORAGE)/storagebackend/factory' -- -count=1 -vet=off
-	$(BIN)/python -m tests.go_skips build/interop.json
+	$(BIN)/python -m tests.support.go_skips build/interop.json
 
 examples: $(VENV)/dev.stamp ## the example suites in Go and JavaScript
 	cd examples/go && $(abspath $(BIN))/actcd dev -- go test -count=1 -v ./...
@@ -165,7 +168,7 @@ endif
 # For tests that pytest runs once for each seed. The argument is the default number of seeds.
 seeded = ACTCD_SEEDS=$(SEED) ACTCD_FUZZ_BASE=$(FROM) ACTCD_FUZZ_ROUNDS=$(or $(SEEDS),$(1))
 # The simulations end after SEEDS seeds or MINUTES minutes, and use JOBS processes.
-simulate = $(BIN)/python -m tests.seeds $(1) $(if $(SEED),--seed $(SEED),--from $(FROM)) \
+simulate = $(BIN)/python -m tests.sim.seeds $(1) $(if $(SEED),--seed $(SEED),--from $(FROM)) \
 	$(if $(SEEDS),--seeds $(SEEDS)) $(if $(MINUTES),--minutes $(MINUTES)) $(if $(JOBS),--jobs $(JOBS))
 
 sim: $(VENV)/dev.stamp ## clusters of real actors under faults, in virtual time
@@ -243,9 +246,9 @@ bench-page: $(VENV)/dev.stamp ## measure and rewrite docs/benchmark.md, its char
 	$(BIN)/python -m tools.compiled build
 	$(BIN)/python -m tools.bench.page_run --rows '$(ROWS)'
 
-# Takes half an hour, and needs root (python -m tests.illness lists what else, and all scenarios). RUNS=1 is faster.
+# Takes half an hour, and needs root (python -m tests.measured_faults lists what else, and all scenarios). RUNS=1 is faster.
 bench-faults: compiled $(if $(ACTCD_REFERENCE),,reference/3.7/etcd) ## measure and rewrite that page's table of faults
-	$(BIN)/python -m tests.illness.table $(RUNS) --rows '$(ROWS)'
+	$(BIN)/python -m tests.measured_faults.table $(RUNS) --rows '$(ROWS)'
 
 # make profile LOAD=txn, make profile COUNTS=1; see python -m tools.bench.profile --help.
 LOAD ?= put

@@ -1,8 +1,8 @@
 """File access for the log and for snapshots: an interface and its POSIX implementation.
 
 It provides folders, files and locks, and does not interpret their contents. All errors are OSErrors, except for
-FileLocked. Tests use a disk in memory (tests/memory_filesystem.py), which passes the same tests as the implementation
-here (tests/contracts/test_filesystem.py).
+FileLocked. Tests use a disk in memory (tests/support/memory_filesystem.py), which passes the same tests as the
+implementation here (tests/contracts/test_filesystem.py).
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ from actcd.daemon.process.metrics import STAYING_EMPTY, STAYING_ZERO, STAYING_ZE
 from actcd.services.gateway.handler import PATHS  # noqa: E402
 from actcd.services.http.metric_families import FAMILIES  # noqa: E402
 from actcd.services.routes import client_routes  # noqa: E402
-from tests.fake_node import FakeNode  # noqa: E402
+from tests.support.fake_node import FakeNode  # noqa: E402
 
 PAGE = ROOT / "docs" / "compatibility.md"
 ETCD = ROOT / "tools" / "etcd_3_7.json"

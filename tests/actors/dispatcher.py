@@ -16,7 +16,7 @@ import structlog
 from actcd.actors.messages.common import Reply
 from actcd.actors.runtime.actor import Mailbox, deliver, set_up
 from actcd.actors.runtime.scheduler import Scheduler
-from tests.fakes import FakeClock
+from tests.support.fakes import FakeClock
 
 if TYPE_CHECKING:
     from collections.abc import Callable

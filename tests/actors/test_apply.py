@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import errno
 import tracemalloc
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any
 
 import pytest
 
 from actcd.actors.apply import snapshot_trigger, store_writer
-from actcd.actors.apply.actor import ApplyActor, _WriteDue
-from actcd.actors.apply.background_compaction import HASHES_WAITING_MAX, CompactionRate
-from actcd.actors.apply.snapshot_trigger import SnapshotPolicy
+from actcd.actors.apply.actor import _WriteDue
+from actcd.actors.apply.background_compaction import HASHES_WAITING_MAX
 from actcd.actors.apply.store_maintenance import MEASURE_S, PURGE_S, READERS_WAIT_S, VIEW_HELD_S
 from actcd.actors.apply.store_writer import GATHER_S, RETRY_S
 from actcd.actors.apply.subscribers import BATCHES_PER_BARRIER
@@ -73,99 +72,11 @@ from actcd.proto.rpc_pb2 import (
     RequestOp,
     TxnRequest,
 )
+from tests.actors.apply_rig import OWNER, PAUSE_S, SLOW_S, Machine
 from tests.actors.dispatcher import TestDispatcher
-from tests.entries import MEMBER, MINIMUM_TTL_S, Log, contents, make_applier
-from tests.fakes import FakeMailbox
-from tests.large_revisions import make_revisions_large, make_steps_small
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from actcd.core.raft.messages import Entry, Snapshot
-
-PAUSE_S = 0.01
-SLOW_S = 0.1
-OWNER = 2
-
-
-class Machine:
-    """An ApplyActor on a store in memory, with mailboxes for everything that it sends."""
-
-    def __init__(
-        self,
-        *,
-        snapshot_entries: int = 1000,
-        quota_bytes: int | None = None,
-        last_snapshot: int = 0,
-        unsaved_bytes: int = 0,
-        revisions_per_batch: int = 1,
-        backend: MemoryBackend | None = None,
-    ) -> None:
-        self.dispatcher = TestDispatcher()
-        self.backend = backend or MemoryBackend()
-        self.coming: Sequence[tuple[bytes, bytes]] = ()
-        """The contents of the store after a snapshot has been installed."""
-        self.is_full = False
-        self.applier = make_applier(self.backend, quota_bytes)
-        self.log = Log(OWNER)
-        self.discarded: list[int] = []
-        """The raft index of each call of discard_received."""
-        self.journal: list[Any] = []
-        self.raft, self.wal, self.worker = FakeMailbox(self.journal), FakeMailbox(self.journal), FakeMailbox()
-        self.defragmenter, self.janitor, self.writer = FakeMailbox(), FakeMailbox(), FakeMailbox()
-        self.listener = FakeMailbox(self.journal)
-        self.actor = self.dispatcher.spawn(
-            ApplyActor,
-            applier=self.applier,
-            wal=self.wal,
-            worker=self.worker,
-            defragmenter=self.defragmenter,
-            janitor=self.janitor,
-            writer=self.writer,
-            later=self.dispatcher.later,
-            clock=self.dispatcher.clock,
-            replace_store=self._replace_store,
-            discard_received=self.discarded.append,
-            snapshot=SnapshotPolicy(snapshot_entries, Index(last_snapshot), unsaved_bytes),
-            slow_apply_s=SLOW_S,
-            compaction=CompactionRate(revisions_per_batch, PAUSE_S),
-            logger=self.dispatcher.logger,
-        )
-
-    def _replace_store(self, _snapshot: Snapshot) -> None:
-        if self.is_full:
-            raise OSError(errno.ENOSPC, "full")
-        self.backend.write([(key, None) for key, _ in contents(self.backend)])
-        self.backend.write(self.coming)
-
-    def tell(self, *messages: object) -> None:
-        self.dispatcher.tell(self.actor, *messages)
-
-    def apply(self, *entries: Entry, term: int = 1) -> None:
-        commit = entries[-1].index
-        self.tell(ApplyEntries(entries, Term(term), commit, self.raft))
-
-    def begin(self, *entries: Entry) -> None:
-        """Apply one step at a time, until an entry pauses or all are applied."""
-        self.dispatcher.pause_after_each_step()
-        self.actor.actor_ref.tell(ApplyEntries(entries, Term(1), entries[-1].index, self.raft))
-        while self.applier.unfinished is None and self.dispatcher.deliver_one():
-            pass
-
-    def write(self) -> None:
-        """Let the time pass after which changes are written, and write them."""
-        self.dispatcher.later.advance(GATHER_S)
-        self.dispatcher.run()
-        self.work()
-
-    def of(self, kind: type[Any]) -> list[Any]:
-        return [message for message in self.journal if type(message) is kind]
-
-    def work(self) -> None:
-        """Run the jobs of the worker and the janitor, and deliver their results."""
-        for work in cast("list[Work]", [*self.writer.take(), *self.worker.take(), *self.janitor.take()]):
-            work.reply_to.tell(Reply(work.token, work.job()))
-        self.dispatcher.run()
+from tests.support.entries import MEMBER, MINIMUM_TTL_S, Log, contents, make_applier
+from tests.support.fakes import FakeMailbox
+from tests.support.large_revisions import make_revisions_large, make_steps_small
 
 
 @pytest.fixture

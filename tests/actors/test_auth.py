@@ -14,8 +14,7 @@ from actcd.actors.messages.watch import WatchRequestReceived
 from actcd.actors.messages.worker import Work
 from actcd.actors.serve.authenticator import TOKENS_TICK_S, TOKENS_WAITING_MAX
 from actcd.actors.serve.password_hashing import HASHES_WAITING_MAX
-from actcd.core.auth.permissions import READWRITE, Permission
-from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo, AuthRules, Role, User
+from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo
 from actcd.core.auth.tokens import TokenAssigned, TokensDropped
 from actcd.core.types import Index, LeaseId
 from actcd.core.wire import tags
@@ -29,11 +28,11 @@ from actcd.proto.rpc_pb2 import (
     WatchRequest,
 )
 from actcd.services.rpc.watch import WatchStream
-from tests.actors.test_apply import Machine
-from tests.actors.test_lease import A, Leases
-from tests.actors.test_serve import OWNER, TIMEOUT_S, Listener, failure
-from tests.actors.test_watch import ONE, Watching
-from tests.fakes import FakeCall
+from tests.actors.apply_rig import Guarded, Machine, rules
+from tests.actors.lease_rig import A, Leases
+from tests.actors.serve_rig import OWNER, TIMEOUT_S, failure
+from tests.actors.watch_rig import ONE, Watching
+from tests.support.fakes import FakeCall
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -42,42 +41,11 @@ EMPTY = (Code.INVALID_ARGUMENT, "etcdserver: user name is empty")
 INVALID_TOKEN = (Code.UNAUTHENTICATED, "etcdserver: invalid auth token")
 
 
-def rules(revision: int = 5, *, enabled: bool = True, keys: tuple[bytes, ...] = (b"a", b"b")) -> AuthRules:
-    """Return rules with root, and a user who may read and write *keys*."""
-    users = [User("root", b"", ("root",)), User("joe", b"", ("role",))]
-    role = Role("role", tuple(Permission(READWRITE, key) for key in keys))
-    return AuthRules(enabled, revision, {user.name: user for user in users}, {"role": role})
-
-
 def call(token: str | None = None) -> FakeCall:
     """Return a call with *token*."""
     made = FakeCall()
     made.metadata = {} if token is None else {"token": [token]}
     return made
-
-
-class Guarded(Listener):
-    """A listener with auth enabled and a token of the user joe."""
-
-    TOKEN = "word.3"
-
-    def __init__(self, *, quota_bytes: int | None = None) -> None:
-        super().__init__(quota_bytes=quota_bytes)
-        self.publish(applied=5, commit=5)
-        self.tell(AuthUpdate(rules(), [TokenAssigned(self.TOKEN, "joe")]))
-
-    def headers(self) -> list[tuple[str, int]]:
-        """Return user and auth revision of every proposed entry."""
-        entries = [InternalRaftRequest.FromString(data) for message in self.proposed() for _, data in message.proposals]
-        return [(entry.header.username, entry.header.auth_revision) for entry in entries]
-
-    def proposed(self) -> list[Propose]:
-        """Return all proposals."""
-        return self.raft.of(Propose)
-
-    def end_read_round(self) -> None:
-        """Complete the current read round."""
-        self.tell(ReadIndexResult(self.rounds()[-1], Index(5)))
 
 
 @pytest.fixture

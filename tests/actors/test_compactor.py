@@ -15,8 +15,8 @@ from actcd.core.request_id import RequestIds
 from actcd.core.types import MemberId, RequestId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from tests.actors.dispatcher import TestDispatcher, answer_query
-from tests.entries import make_applier
-from tests.fakes import FakeMailbox
+from tests.support.entries import make_applier
+from tests.support.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from actcd.core.apply.applier import Applier

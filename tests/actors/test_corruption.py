@@ -28,9 +28,9 @@ from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from actcd.services.http.peer_requests import HASH_PATH
 from tests.actors.dispatcher import TestDispatcher, answer_query
-from tests.entries import Log, make_applier
-from tests.fakes import FakeMailbox
-from tests.large_revisions import make_steps_small
+from tests.support.entries import Log, make_applier
+from tests.support.fakes import FakeMailbox
+from tests.support.large_revisions import make_steps_small
 
 LOCAL, B, C = MemberId(1), MemberId(2), MemberId(3)
 LEADS = SoftState(Term(3), LOCAL, is_leader=True)

@@ -19,8 +19,8 @@ from actcd.core.alarms.quota_warning import QuotaWarning
 from actcd.core.metrics import Sample
 from actcd.storage.reserve import ReserveFile
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import FakeMailbox
-from tests.memory_filesystem import MemoryFileSystem
+from tests.support.fakes import FakeMailbox
+from tests.support.memory_filesystem import MemoryFileSystem
 
 
 class Positive:

@@ -17,7 +17,7 @@ from actcd.actors.runtime.actor import NodeActor, StartupProbe
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
 from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import FakeMailbox
+from tests.support.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -56,7 +56,7 @@ from actcd.services.errors import status_of
 from actcd.services.interceptors.audit import AuditEvent
 from actcd.services.interceptors.slow_requests import SlowRequest
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import FakeCall, FakeMailbox, FakeStream
+from tests.support.fakes import FakeCall, FakeMailbox, FakeStream
 
 if TYPE_CHECKING:
     from collections.abc import Callable

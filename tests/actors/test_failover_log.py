@@ -7,7 +7,7 @@ from actcd.actors.messages.raft import HandOver, PeerGone, Step
 from actcd.core.membership.member import Member
 from actcd.core.raft.messages import CAMPAIGN_TRANSFER, MessageType
 from actcd.daemon.logging.event_ids import EVENTS
-from tests.actors.test_raft import leading_three, led_by_two, of_three
+from tests.actors.raft_rig import leading_three, led_by_two, of_three
 from tests.unit.core.raft.nodes import message
 
 

@@ -50,7 +50,7 @@ from actcd.proxy.grpcproxy.register import RegistryActor, encode_endpoint
 from actcd.proxy.grpcproxy.settings import ProxyOptions
 from actcd.proxy.grpcproxy.watch.actor import NO_LEADER, WatchProxyActor
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import FakeMailbox
+from tests.support.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

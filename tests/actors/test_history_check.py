@@ -18,8 +18,8 @@ from actcd.core.raft.log import RaftLog
 from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState, Message, MessageType
 from actcd.core.raft.node import RaftConfig, RaftNode
 from tests.actors.dispatcher import TestDispatcher
-from tests.actors.test_raft import Raft
-from tests.fakes import FakeMailbox
+from tests.actors.raft_rig import Raft
+from tests.support.fakes import FakeMailbox
 
 PRE_VOTE = Message(MessageType.PRE_VOTE, 1, 2, term=9, log_term=8, index=50)
 HEARTBEAT = Message(MessageType.HEARTBEAT, 1, 2, term=9)

@@ -12,7 +12,7 @@ from actcd.core.types import MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AuthStatusResponse
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import FakeMailbox
+from tests.support.fakes import FakeMailbox
 
 FOLLOWS = SoftState(Term(2), MemberId(9), is_leader=False)
 OFF, ON = (AuthStatusResponse(enabled=enabled).SerializeToString() for enabled in (False, True))

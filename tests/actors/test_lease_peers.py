@@ -15,8 +15,8 @@ from actcd.core.lease.deferral import NO_DEFERRAL, Deferral
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote
 from actcd.core.membership.member import Member
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
-from tests.actors.test_lease import INTERVAL_S, LONG_S, MEMBER, A, B, Leases, role
-from tests.fakes import FakeMailbox
+from tests.actors.lease_rig import INTERVAL_S, LONG_S, MEMBER, A, B, Leases, role
+from tests.support.fakes import FakeMailbox
 
 ACTCD, ETCD = PeerResponse(200, b""), PeerResponse(404, b"")
 

@@ -37,7 +37,7 @@ from actcd.core.types import MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.wal.codec import decode_conf_change
 from tests.actors.dispatcher import TestDispatcher, answer_query
-from tests.fakes import FakeMailbox
+from tests.support.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

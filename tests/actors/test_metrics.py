@@ -7,7 +7,7 @@ from actcd.actors.messages.metrics import Collect, Collected, Gather, RegisterCo
 from actcd.actors.metrics import ROUND_MAX_S, MetricsActor
 from actcd.core.metrics import Sample
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import FakeMailbox
+from tests.support.fakes import FakeMailbox
 
 OWN, ONE, TWO = (Sample(name, 1) for name in ("own", "one", "two"))
 

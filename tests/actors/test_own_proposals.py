@@ -7,7 +7,7 @@ from actcd.core.errors import LeaseNotFound, ProposalDropped
 from actcd.core.request_id import RequestIds
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import CompactionRequest, LeaseRevokeRequest
-from tests.fakes import FakeClock, FakeMailbox
+from tests.support.fakes import FakeClock, FakeMailbox
 
 
 def counted(proposals):

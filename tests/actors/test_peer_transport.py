@@ -26,10 +26,9 @@ from actcd.net.rafthttp.headers import Identity
 from actcd.net.rpc import HttpRequest
 from actcd.storage.bbolt.export import export
 from tests.actors.dispatcher import TestDispatcher, answer_query
-from tests.entries import CLUSTER, MEMBER, make_applier
-from tests.fakes import FakeMailbox
+from tests.support.entries import CLUSTER, MEMBER, make_applier
+from tests.support.fakes import FakeMailbox, FakeResponder
 from tests.unit.core.raft.nodes import make_node
-from tests.unit.services.http.test_pages import FakeResponder
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

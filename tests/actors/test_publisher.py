@@ -19,8 +19,8 @@ from actcd.core.types import MemberId, RequestId, Term
 from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from tests.actors.dispatcher import TestDispatcher
-from tests.entries import Log, make_applier
-from tests.fakes import FakeMailbox
+from tests.support.entries import Log, make_applier
+from tests.support.fakes import FakeMailbox
 
 MEMBER = MemberId(1)
 RETRY_S = 7.0

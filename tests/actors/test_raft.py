@@ -10,7 +10,6 @@ from actcd.actors.messages.common import SoftState, Tick
 from actcd.actors.messages.disk_space import UnappliedEntries
 from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import (
-    Applied,
     ConfChangeApplied,
     DiskStallUpdate,
     LogSpaceUpdate,
@@ -20,7 +19,6 @@ from actcd.actors.messages.raft import (
     QueryRaft,
     ReadIndex,
     ReportUnapplied,
-    SetTransport,
     SnapshotStatus,
     Stable,
     Step,
@@ -28,10 +26,10 @@ from actcd.actors.messages.raft import (
 )
 from actcd.actors.messages.raft_questions import RaftStatus
 from actcd.actors.messages.serve import ProposalsDropped, ReadIndexResult
-from actcd.actors.messages.wal import Append, ObserveStalls
+from actcd.actors.messages.wal import Append
 from actcd.actors.raft import actor as raft_module
 from actcd.actors.raft import proposals
-from actcd.actors.raft.actor import RaftActor, only_last_acknowledgement
+from actcd.actors.raft.actor import only_last_acknowledgement
 from actcd.actors.raft.events import shown
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import LeaderChanged, NoSpace, ProposalDropped, TimeoutDueToConnectionLost
@@ -48,76 +46,15 @@ from actcd.core.raft.messages import (
 )
 from actcd.core.raft.role import Role
 from actcd.core.types import Index, MemberId, RequestId, Term
-from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import FakeMailbox
+from tests.actors.raft_rig import FIRST_READ, Raft, leading_three, led_by_two, of_three
+from tests.support.fakes import FakeMailbox
 from tests.unit.core.raft.nodes import make_leader, make_node, message
 
 if TYPE_CHECKING:
     import pytest
 
-    from actcd.core.raft.node import RaftNode
 
 ME = MemberId(1)
-FIRST_READ = 100
-
-
-class Raft:
-    """A RaftActor whose log and state machine the test operates, with a transport that records its messages."""
-
-    def __init__(self, node: RaftNode, catch_up_entries: int = 5000) -> None:
-        self.node = node
-        self.dispatcher = TestDispatcher()
-        self.wal = FakeMailbox()
-        self.apply = FakeMailbox()
-        self.carrier = FakeMailbox()
-        self.asker = FakeMailbox()
-        self.actor = self.dispatcher.spawn(
-            RaftActor,
-            node,
-            self.wal,
-            self.apply,
-            catch_up_entries,
-            FIRST_READ,
-            self.dispatcher.logger,
-            self.dispatcher.clock,
-        )
-        self.tell(SetTransport(self.carrier))
-        self.attended = [asked for asked in self.wal.messages if isinstance(asked, ObserveStalls)]
-        self.wal.messages[:] = [message for message in self.wal.messages if not isinstance(message, ObserveStalls)]
-
-    def tell(self, *messages: object) -> None:
-        self.dispatcher.tell(self.actor, *messages)
-
-    def sync(self) -> None:
-        """Make all appended entries durable, and send the messages that wait for that."""
-        for append in self.wal.take():
-            if isinstance(append, ObserveStalls):
-                self.attended.append(append)
-                continue
-            for delivery in append.after:
-                delivery.send()
-        self.dispatcher.run()
-
-    def apply_all(self) -> list[bytes]:
-        """Apply all committed entries, and return the data of normal ones."""
-        datas = []
-        for batch in self.apply.take():
-            assert isinstance(batch, ApplyEntries)
-            datas += [entry.data for entry in batch.entries if entry.data]
-            batch.raft.tell(Applied(batch.entries[-1].index))
-        self.dispatcher.run()
-        return datas
-
-    def settle(self) -> list[bytes]:
-        """Sync and apply until no work is left; return the applied data."""
-        datas = []
-        while self.wal.messages or self.apply.messages:
-            self.sync()
-            datas += self.apply_all()
-        return datas
-
-    def propose(self, *numbers: int) -> None:
-        self.tell(Propose([(RequestId(number), b"%d" % number) for number in numbers], self.asker))
 
 
 def alone() -> Raft:
@@ -126,16 +63,6 @@ def alone() -> Raft:
     raft.settle()
     assert raft.node.role is Role.LEADER
     return raft
-
-
-def of_three(**options: Any) -> Raft:
-    """Return one of three members, without a known leader."""
-    return Raft(make_node([1], commit=1, applied=1, **options))
-
-
-def led_by_two(raft: Raft) -> None:
-    """Make member 2 the leader of term 2."""
-    raft.tell(Step([message(MessageType.HEARTBEAT, 2, term=Term(2))]))
 
 
 def test_a_single_member_leads_immediately() -> None:
@@ -176,21 +103,6 @@ def test_queued_proposals_share_one_append() -> None:
     raft.dispatcher.run()
     [append] = raft.wal.messages
     assert [entry.data for entry in append.entries] == [b"1", b"2", b"3"]
-
-
-def leading_three(catch_up_entries: int = 5000) -> Raft:
-    """Return one of three members, as leader with a durable log."""
-    raft = Raft(make_node([1], commit=1, applied=1), catch_up_entries)
-    raft.node.campaign(transferred=True)
-    raft.tell(Tick(0.0))
-    raft.sync()
-    raft.tell(Step([message(MessageType.VOTE_RESPONSE, 2, term=raft.node.term)]))
-    raft.sync()
-    assert raft.node.role is Role.LEADER
-    raft.tell(Step([message(MessageType.APPEND_RESPONSE, 2, term=raft.node.term, index=raft.node.log.last)]))
-    raft.settle()
-    raft.carrier.take()
-    return raft
 
 
 def appended_to(raft: Raft, member: int) -> list[list[bytes]]:

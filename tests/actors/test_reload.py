@@ -17,8 +17,8 @@ from actcd.daemon.reload import POLL_INTERVAL_S, ConfigFile, ReloadActor, Reload
 from actcd.extension import ExtensionActor, read_option_file
 from actcd.services.tokens import jwt
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import FakeMailbox
-from tests.pki import Authority
+from tests.support.fakes import FakeMailbox
+from tests.support.pki import Authority
 
 FIRST = "name: one\ndata-dir: data\n"
 REFUSED = "the configuration file is refused; the old values stay"

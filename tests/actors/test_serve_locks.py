@@ -13,10 +13,10 @@ from actcd.core.errors import NoSpace
 from actcd.core.raft.lag import LagLevel
 from actcd.proto.lock_pb2 import LockRequest, LockResponse
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
-from tests.actors.test_auth import Guarded, rules
-from tests.actors.test_serve import TIMEOUT_S, Listener, role
-from tests.fakes import FakeCall
-from tests.unit.services.test_steps import bid_response
+from tests.actors.apply_rig import Guarded, rules
+from tests.actors.serve_rig import TIMEOUT_S, Listener, role
+from tests.support.fakes import FakeCall
+from tests.unit.services.bids import bid_response
 
 
 @pytest.fixture

@@ -22,10 +22,10 @@ from actcd.proto import rpc_pb2 as pb
 from actcd.proto.usage_pb2 import TopResponse
 from actcd.services.interceptors.admission import Admission
 from tests.actors.dispatcher import TestDispatcher
-from tests.entries import Log, make_applier
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall, FakeMailbox
-from tests.usage_model import counted, random_key, random_txn
+from tests.support.entries import Log, make_applier
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall, FakeMailbox
+from tests.support.usage_model import counted, random_key, random_txn
 
 
 class Member:

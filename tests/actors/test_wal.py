@@ -23,8 +23,8 @@ from actcd.wal.errors import WalFailed
 from actcd.wal.log import WriteAheadLog, valid_snapshots
 from actcd.wal.snapshots import Snapshotter
 from tests.actors.dispatcher import TestDispatcher
-from tests.fakes import FakeMailbox
-from tests.memory_filesystem import MemoryFile, MemoryFileSystem
+from tests.support.fakes import FakeMailbox
+from tests.support.memory_filesystem import MemoryFile, MemoryFileSystem
 
 if TYPE_CHECKING:
     from actcd.actors.messages.worker import Work

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from random import Random
-from typing import TYPE_CHECKING
-
 import pytest
 
 from actcd.actors.messages.apply import ObserveChanges
@@ -20,10 +17,6 @@ from actcd.actors.messages.watch import (
     WatchRequestReceived,
 )
 from actcd.actors.runtime.address import Delivery
-from actcd.actors.watch import WatchActor
-from actcd.core.apply.header import ResponseHeaders
-from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.watch.streams import StreamId
 from actcd.core.types import Term
 from actcd.proto.rpc_pb2 import (
@@ -33,74 +26,8 @@ from actcd.proto.rpc_pb2 import (
     WatchRequest,
     WatchResponse,
 )
-from tests.actors.dispatcher import TestDispatcher
-from tests.entries import CLUSTER, MEMBER
-from tests.fake_watch_history import response_of
-from tests.fakes import FakeMailbox
-from tests.large_revisions import make_revisions_large
-
-if TYPE_CHECKING:
-    from actcd.core.mvcc.view import View
-    from actcd.core.mvcc.watch.event import RevisionEvents
-
-PROGRESS_S = 600.0
-ONE, TWO = StreamId(1), StreamId(2)
-
-
-class Watching:
-    """A WatchActor with a store and two listeners."""
-
-    def __init__(self) -> None:
-        self.dispatcher = TestDispatcher()
-        self.store = Store.open(MemoryBackend())
-        self.apply = FakeMailbox()
-        self.timers = []
-        self.listener, self.other = FakeMailbox(), FakeMailbox()
-        self.actor = self.dispatcher.spawn(
-            WatchActor,
-            headers=ResponseHeaders(CLUSTER, MEMBER),
-            fragment_size_bytes=1 << 20,
-            progress_interval_s=PROGRESS_S,
-            random=Random(1),
-            clock=self.dispatcher.clock,
-            later=lambda _, delivery: self.timers.append(delivery.message),
-            apply=self.apply,
-        )
-
-    def begin(self) -> None:
-        """Report the store's contents, as ApplyActor does immediately."""
-        self.tell(RevisionsApplied((), self.view(), Term(3)))
-
-    def view(self) -> View:
-        self.store.flush()
-        return self.store.view()
-
-    def tell(self, *messages: object) -> None:
-        self.dispatcher.tell(self.actor, *messages)
-
-    def write(self, *keys: bytes) -> RevisionsApplied:
-        """Put these keys, one revision each; return ApplyActor's message about them."""
-        revisions: list[RevisionEvents] = []
-        for key in keys:
-            transaction = self.store.transaction()
-            transaction.put(key, b"v", 0)
-            revised = transaction.end()
-            assert revised is not None
-            revisions.append(revised)
-        return RevisionsApplied(revisions, self.view(), Term(3))
-
-    def create(self, stream: StreamId = ONE, to: FakeMailbox | None = None, **fields: object) -> None:
-        """Request a watcher of the key ``a``."""
-        request = WatchRequest(create_request=WatchCreateRequest(key=b"a", **fields))
-        self.request(request, stream, to)
-
-    def request(self, request: WatchRequest, stream: StreamId = ONE, to: FakeMailbox | None = None) -> None:
-        self.tell(WatchRequestReceived(to or self.listener, stream, request.SerializeToString()))
-
-    def sent(self, listener: FakeMailbox | None = None, stream: StreamId = ONE) -> list[WatchResponse]:
-        """Return the responses to *stream* since the last call."""
-        frames = [frame for message in (listener or self.listener).take() for frame in message.frames]
-        return [response_of(frame) for frame in frames if frame.stream == stream]
+from tests.actors.watch_rig import ONE, PROGRESS_S, TWO, Watching
+from tests.support.large_revisions import make_revisions_large
 
 
 @pytest.fixture

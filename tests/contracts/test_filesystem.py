@@ -16,8 +16,8 @@ import pytest
 from actcd.files import datasync, filesystem, preallocation
 from actcd.files.errors import DISK_FULL_ERRNOS, FileLocked
 from actcd.files.filesystem import SECTOR_SIZE_BYTES, FileSystem, PosixFileSystem, UnsyncedFileSystem
-from tests.linux import needs_linux
-from tests.memory_filesystem import MemoryFileSystem
+from tests.support.linux import needs_linux
+from tests.support.memory_filesystem import MemoryFileSystem
 
 
 @pytest.fixture(params=[MemoryFileSystem, PosixFileSystem, UnsyncedFileSystem])

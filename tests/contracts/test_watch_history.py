@@ -10,7 +10,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.watch.history import History
 from actcd.core.mvcc.watch.hub import WatchHub
 from actcd.core.mvcc.watch.streams import StreamId, WatchCreate
-from tests.fake_watch_history import response_of
+from tests.support.fake_watch_history import response_of
 
 LIVE, RESUMED = StreamId(1), StreamId(2)
 EVERYTHING = WatchCreate(b"", b"\x00", prev_kv=True)

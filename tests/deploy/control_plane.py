@@ -9,7 +9,7 @@ from http.client import HTTPSConnection
 
 from tests.deploy.machines import PATIENCE_S, run
 from tests.e2e.harness import wait_for
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 PORT = 6443
 CONTROLLERS = "statefulset,disruption,garbagecollector,pvc-protection,serviceaccount"

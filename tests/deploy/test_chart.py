@@ -24,7 +24,7 @@ from tests.deploy.machines import PATIENCE_S, run
 from tests.e2e.client_writer import ClientWriter
 from tests.e2e.extensions.helpers import receiving
 from tests.e2e.harness import ROOT, wait_for
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 pytestmark = [pytest.mark.deploy, pytest.mark.timeout(1200)]
 

@@ -15,7 +15,7 @@ from tests.deploy.machines import PATIENCE_S
 from tests.e2e.client import connect
 from tests.e2e.harness import ROOT, wait_for
 from tests.e2e.seats import Seats
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 pytestmark = [pytest.mark.deploy, pytest.mark.timeout(900)]
 

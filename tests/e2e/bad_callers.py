@@ -16,7 +16,7 @@ from actcd.proto import descriptor_pool, rpc_pb2
 from actcd.services.routes import client_routes
 from tests.e2e.client import CHANNEL_OPTIONS, connect
 from tests.e2e.harness import Server
-from tests.fake_node import FakeNode
+from tests.support.fake_node import FakeNode
 
 DEADLINE_S: Final = 30.0
 SHORT_S: Final = 2.0

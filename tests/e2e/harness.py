@@ -5,7 +5,7 @@ actcd and the real etcd, and does not depend on the tests. With ACTCD_E2E_SUBJEC
 This checks the tests themselves: all of them must pass.
 
 Each kind of cluster consists of these servers: cluster.py founds them with etcd's settings, seats.py with the list
-`members`, and tests/illness/member.py puts each on a machine of its own.
+`members`, and tests/measured_faults/member.py puts each on a machine of its own.
 """
 
 import importlib.util

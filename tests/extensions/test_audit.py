@@ -20,8 +20,8 @@ from actcd.proto.rpc_pb2 import PutResponse
 from actcd.services.interceptors.audit import AuditEvent
 from actcd.services.routes import client_routes
 from tests.actors.dispatcher import TestDispatcher
-from tests.fake_node import FakeNode
-from tests.fakes import FakeMailbox
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from pathlib import Path

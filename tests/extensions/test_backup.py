@@ -20,8 +20,8 @@ from actcd.proto.rpc_pb2 import SnapshotResponse
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.status import read_status
 from tests.actors.dispatcher import TestDispatcher
-from tests.fake_node import FakeNode
-from tests.fakes import FakeMailbox
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from pathlib import Path

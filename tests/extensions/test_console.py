@@ -24,7 +24,7 @@ from actcd.extensions.console.pages import described
 from actcd.net.rpc import HttpRequest
 from actcd.services.http.access_control import ListenerRole
 from actcd.services.routes import client_routes
-from tests.fake_node import FakeNode
+from tests.support.fake_node import FakeNode
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -46,12 +46,12 @@ from actcd.storage.records import frame
 from actcd.wal import codec
 from actcd.wal import record as wal_record
 from actcd.wal.errors import WalCorrupt
-from tests.encoders import encode_entry
 from tests.fuzz.chains import traits
 from tests.fuzz.chains.encoding import element
 from tests.fuzz.chains.generator import straight
 from tests.fuzz.mutations import nested
-from tests.segments import segment_in
+from tests.support.encoders import encode_entry
+from tests.support.segments import segment_in
 
 BASE_S, PER_BYTE_S = 1.0, 20e-6
 """Processor time that one input may take: many times that of linear work, and far less than that of quadratic work."""

@@ -15,7 +15,7 @@ from actcd.client.errors import EtcdError
 from tests.deploy.machines import PATIENCE_S, Network, run
 from tests.e2e.harness import ROOT, Program, Server, running, wait_for
 from tests.image.engines import Docker, StandIn, check_of
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 pytestmark = [pytest.mark.image, pytest.mark.timeout(1200)]
 

@@ -24,7 +24,7 @@ from actcd.proto.rpc_pb2 import (
     RequestOp,
     TxnRequest,
 )
-from tests.entries import Log, contents, make_applier
+from tests.support.entries import Log, contents, make_applier
 
 if TYPE_CHECKING:
     from actcd.core.apply.applier import Applier

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from actcd.archive.reading.state import Size, State, measure
 from actcd.core.mvcc.upkeep.hashing import hash_kv
-from tests.archives import Source
-from tests.segments import segment_in
+from tests.support.archives import Source
+from tests.support.segments import segment_in
 
 KEYS = [b"a", b"b", b"c"]
 

@@ -26,8 +26,8 @@ from actcd.proto.rpc_pb2 import (
     WatchRequest,
 )
 from actcd.services.rpc.watch import WatchStream
-from tests.fake_node import FakeNode
-from tests.fakes import FakeStream
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeStream
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -13,7 +13,7 @@ from actcd.core.steps import finish
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.leveldb import open_leveldb
-from tests.large_revisions import make_revisions_large
+from tests.support.large_revisions import make_revisions_large
 
 KEYS = [b"k%03d" % number for number in range(400)]
 

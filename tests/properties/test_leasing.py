@@ -40,9 +40,9 @@ from actcd.proxy.grpcproxy.leasing.keys import LeaseKey
 from actcd.proxy.grpcproxy.leasing.kv import LeasingKv
 from actcd.proxy.grpcproxy.methods import DELETE_RANGE, PUT, RANGE, REVOKE, TXN, WATCH
 from actcd.services.errors import status_of
-from tests.entries import Log, make_applier
-from tests.fakes import FakeCall
-from tests.samples import sampled
+from tests.support.entries import Log, make_applier
+from tests.support.fakes import FakeCall
+from tests.support.samples import sampled
 
 if TYPE_CHECKING:
     from collections.abc import Callable

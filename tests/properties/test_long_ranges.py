@@ -15,8 +15,8 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.steps import ROWS_PER_STEP, finish
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
-from tests.naive_history import NaiveHistory
-from tests.properties.test_mvcc_store import FakeLeases
+from tests.support.fake_leases import FakeLeases
+from tests.support.naive_history import NaiveHistory
 
 if TYPE_CHECKING:
     from actcd.core.mvcc.view import View

@@ -15,7 +15,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep import hashing, kept_revisions
 from actcd.core.mvcc.upkeep.hashing import hash_compaction_steps, hash_kv
 from actcd.core.steps import finish
-from tests.naive_history import NaiveHistory
+from tests.support.naive_history import NaiveHistory
 
 KEYS = st.sampled_from([b"a", b"b", b"c"])
 

@@ -27,7 +27,6 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.mvcc.view import covers
 from actcd.core.mvcc.watch.history import History
 from actcd.core.steps import finish
 from actcd.proto.kv_pb2 import KeyValue
@@ -43,8 +42,9 @@ from actcd.proto.rpc_pb2 import (
     TxnRequest,
     TxnResponse,
 )
-from tests.large_revisions import make_revisions_large
-from tests.naive_history import NaiveHistory
+from tests.support.fake_leases import FakeLeases
+from tests.support.large_revisions import make_revisions_large
+from tests.support.naive_history import NaiveHistory
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -101,26 +101,6 @@ def txns(draw: st.DrawFn, depth: int = 1) -> TxnRequest:
         return [operation() for _ in range(draw(st.integers(0, 4)))]
 
     return TxnRequest(compare=draw(st.lists(COMPARES, max_size=2)), success=branch(), failure=branch())
-
-
-class FakeLeases:
-    """A lease store that checks each attachment."""
-
-    def __init__(self, attached: set[tuple[int, bytes]]) -> None:
-        self.attached = attached
-
-    def exists(self, lease_id: int, /) -> bool:
-        return lease_id in {7, -7}
-
-    def attach(self, lease_id: int, key: bytes, /) -> None:
-        assert (lease_id, key) not in self.attached
-        self.attached.add((lease_id, key))
-
-    def detach(self, lease_id: int, key: bytes, /) -> None:
-        self.attached.remove((lease_id, key))
-
-    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
-        return any(covers(key, range_end, each) for _, each in self.attached)
 
 
 class StoreMachine(RuleBasedStateMachine):

@@ -35,7 +35,7 @@ from actcd.core.raft.messages import (
 from actcd.core.raft.node import RaftConfig, RaftNode
 from actcd.core.raft.role import Role
 from actcd.core.types import Index, MemberId, Term
-from tests.scenarios.cluster import Cluster, ScenarioMember, encode_change
+from tests.raft_scripts.cluster import Cluster, ScenarioMember, encode_change
 
 if TYPE_CHECKING:
     from actcd.core.raft.ready import ReadState

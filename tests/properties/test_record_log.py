@@ -21,7 +21,7 @@ from actcd.storage.bbolt.export import Export, export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.records.frame import encode_frame
 from actcd.storage.records.manifest import GARBAGE, GARBAGE_END
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 KEYS = [b"key%d" % number for number in range(12)]
 STEPS = 120

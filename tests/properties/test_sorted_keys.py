@@ -7,7 +7,7 @@ import pytest
 
 from actcd.core.mvcc.index.key_block import KEYS_MAX, halves, pack, unpack
 from actcd.core.mvcc.index.sorted_keys import SortedKeys
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 SHAPES = {
     "short": lambda random: random.randbytes(2),

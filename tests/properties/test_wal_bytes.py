@@ -29,8 +29,8 @@ from actcd.wal.errors import SnapshotNotFound, WalCorrupt
 from actcd.wal.log import WriteAheadLog, valid_snapshots
 from actcd.wal.record import ENTRY, RecordReader, frame_crc, frame_entries
 from actcd.wal.snapshots import Snapshotter
-from tests.encoders import encode_conf_change_v2, encode_entry
-from tests.memory_filesystem import MemoryFileSystem
+from tests.support.encoders import encode_conf_change_v2, encode_entry
+from tests.support.memory_filesystem import MemoryFileSystem
 
 if TYPE_CHECKING:
     from collections.abc import Callable

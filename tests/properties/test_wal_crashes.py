@@ -19,7 +19,7 @@ from actcd.wal.errors import DiskFull, WalFailed
 from actcd.wal.log import WriteAheadLog, exists, valid_snapshots
 from actcd.wal.replay import NO_HARD_STATE
 from actcd.wal.snapshots import Snapshotter
-from tests.memory_filesystem import MemoryFileSystem
+from tests.support.memory_filesystem import MemoryFileSystem
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -18,7 +18,7 @@ from actcd.core.mvcc.watch.event import Event, EventType, RevisionEvents
 from actcd.core.mvcc.watch.hub import Frame, WatchHub
 from actcd.core.mvcc.watch.streams import StreamId, WatchCreate
 from actcd.proto import kv_pb2, rpc_pb2
-from tests.fake_watch_history import FakeHistory, FakeStore, packed, response_of
+from tests.support.fake_watch_history import FakeHistory, FakeStore, packed, response_of
 
 STREAMS = st.integers(0, 2).map(StreamId)
 KEYS = st.sampled_from([b"a", b"b", b"c"])

@@ -25,7 +25,7 @@ from actcd.wal.recovery import recover
 from actcd.wal.replay import NO_HARD_STATE
 from actcd.wal.snapshots import Snapshotter
 from actcd.wal.write_scheduler import WriteBatch, WriteScheduler
-from tests.memory_filesystem import MemoryFileSystem
+from tests.support.memory_filesystem import MemoryFileSystem
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -15,7 +15,6 @@ import pytest
 from actcd.core.raft.role import Role
 from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
 from actcd.testing.history.revisions import Failure
-from tests.large_revisions import make_revisions_large
 from tests.sim.checker import Checks
 from tests.sim.clients import SimClient
 from tests.sim.faults import Faults
@@ -30,6 +29,7 @@ from tests.sim.schedule import Schedule, Trace
 from tests.sim.settings import LIVENESS_S, SAFETY_S, Settings, dispatcher, from_seed
 from tests.sim.users import Users
 from tests.sim.watchers import Watcher
+from tests.support.large_revisions import make_revisions_large
 
 if TYPE_CHECKING:
     from actcd.actors.runtime.actor import NodeActor

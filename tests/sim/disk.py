@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
-from tests.memory_filesystem import MemoryFileSystem
+from tests.support.memory_filesystem import MemoryFileSystem
 
 if TYPE_CHECKING:
     from collections.abc import Callable

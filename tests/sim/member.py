@@ -31,12 +31,12 @@ from actcd.storage.bbolt.export import Export
 from actcd.storage.schema import StorageError
 from actcd.testing.history.revisions import Failure
 from actcd.wal.errors import DiskFull, WalError
-from tests.fakes import FakeMailbox
 from tests.sim.crash import CrashCountdown, SimulatedCrash
 from tests.sim.disk import SimBackgroundSync
 from tests.sim.host import SimClock, SimHost, SimTicker
 from tests.sim.network import SimPeers
 from tests.sim.settings import dispatcher
+from tests.support.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -14,11 +14,11 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.raft.messages import Message, MessageType
 from actcd.core.types import Index, MemberId, Term
 from actcd.testing.history.revisions import Failure
-from tests.fakes import FakeMailbox
 from tests.sim.host import SimClock, SimHost
 from tests.sim.network import Network
 from tests.sim.schedule import Schedule, Trace
 from tests.sim.settings import from_seed
+from tests.support.fakes import FakeMailbox
 
 SYNC_S = 0.25
 

@@ -17,9 +17,9 @@ from actcd.actors.runtime.actor import NodeActor
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.view import View
 from actcd.core.mvcc.watch.event import ManyEvents
-from tests.entries import make_applier
 from tests.sim.cluster import run
 from tests.sim.host import SimInbox
+from tests.support.entries import make_applier
 
 MESSAGES = Path(import_module("actcd.actors.messages").__file__ or "").parent
 FORBIDDEN = re.compile(r"\b(Callable|Call|Stream|HttpResponder|Routes|Future|(?<!Question\[)(Applier|RaftNode))\b")

@@ -9,7 +9,7 @@ from google.protobuf.message_factory import GetMessageClass
 from actcd.proto import election_pb2, lock_pb2, rpc_pb2
 from tests.sim.connections import Call
 from tests.sim.leaks import sizes
-from tests.sim.test_lease_times import leader_of, quiet_cluster
+from tests.sim.quiet import leader_of, quiet_cluster
 
 if TYPE_CHECKING:
     import pytest

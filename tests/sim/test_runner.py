@@ -1,8 +1,8 @@
-"""The runner of seeds (tests/seeds.py), with a simulation that takes no time."""
+"""The runner of seeds (tests/sim/seeds.py), with a simulation that takes no time."""
 
 import pytest
 
-from tests import seeds
+from tests.sim import seeds
 
 
 @pytest.fixture
@@ -26,8 +26,8 @@ def test_failures_are_reported_and_the_other_seeds_run(ran, capsys):
     assert ran == [0, 1, 2, 3, 4, 5]
     assert [line for line in lines if line.startswith(("event", "replay"))] == [
         "event of 3",
-        "replay: python -m tests.seeds seats --seed 3",
-        "replay: python -m tests.seeds seats --seed 4",
+        "replay: python -m tests.sim.seeds seats --seed 3",
+        "replay: python -m tests.sim.seeds seats --seed 4",
     ]
     assert lines[-1] == "seats: seeds 0 to 5, 4 passed, 2 failed: 3 4"
 

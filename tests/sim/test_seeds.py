@@ -15,10 +15,10 @@ from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.apply.store_writer import StoreWriter
 from actcd.actors.serve.long_reads import _Read
 from actcd.core.mvcc.write_buffer import WriteBuffer
-from tests.samples import sampled
 from tests.sim.cluster import run
 from tests.sim.mutants import PLANTS
 from tests.sim.settings import from_seed
+from tests.support.samples import sampled
 
 ROOT = Path(__file__).resolve().parents[2]
 SEEDS = (1, 4, 5, 6, 7)
@@ -107,7 +107,7 @@ def test_replays_a_seed_exactly() -> None:
     traces = set()
     for hash_seed in ("1", "2"):
         ended = subprocess.run(
-            [sys.executable, "-m", "tests.seeds", "cluster", "--seed", str(REPLAYED_SEED)],
+            [sys.executable, "-m", "tests.sim.seeds", "cluster", "--seed", str(REPLAYED_SEED)],
             cwd=ROOT,
             env={**os.environ, "PYTHONHASHSEED": hash_seed},
             capture_output=True,
@@ -121,7 +121,7 @@ def test_replays_a_seed_exactly() -> None:
 def test_a_failure_is_printed_with_its_replay_command() -> None:
     """The output of a failing seed contains the last events, the broken guarantee, and the command that replays it."""
     ended = subprocess.run(
-        [sys.executable, "-m", "tests.seeds", "cluster", "--seed", "1", "--plant", "acknowledge-before-sync"],
+        [sys.executable, "-m", "tests.sim.seeds", "cluster", "--seed", "1", "--plant", "acknowledge-before-sync"],
         cwd=ROOT,
         capture_output=True,
         text=True,
@@ -130,4 +130,4 @@ def test_a_failure_is_printed_with_its_replay_command() -> None:
     assert ended.returncode == 1
     [broken] = [line.partition("!")[2].strip() for line in ended.stdout.splitlines() if " !    " in line]
     assert f"seed 1: {broken} (" in ended.stdout
-    assert "replay: python -m tests.seeds cluster --seed 1 --plant acknowledge-before-sync" in ended.stdout
+    assert "replay: python -m tests.sim.seeds cluster --seed 1 --plant acknowledge-before-sync" in ended.stdout

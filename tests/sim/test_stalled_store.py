@@ -5,7 +5,7 @@ import pytest
 from actcd.net.rpc import Code
 from actcd.proto.rpc_pb2 import PutRequest, RangeRequest, RangeResponse
 from tests.sim.connections import Call
-from tests.sim.test_lease_times import leader_of, quiet_cluster
+from tests.sim.quiet import leader_of, quiet_cluster
 
 STALL_S = 6.0
 RESPONSE_S = 0.5

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import ast
-import re
-
-from tests.tidy.test_layers import ROOT
+from tests.tidy.named_tests import NAMED, names_in
+from tests.tidy.sources import ROOT
 
 DOCUMENT = ROOT / "docs" / "advisories.md"
-NAMED = re.compile(r"`((?:\w+/)+test_\w+\.py)::(test_\w+)`")
 
 
 def rows() -> dict[str, list[tuple[str, str]]]:
@@ -17,12 +14,6 @@ def rows() -> dict[str, list[tuple[str, str]]]:
     cells = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines[2:]]
     assert all(len(row) == 4 for row in cells), "four columns"
     return {row[0]: NAMED.findall(row[3]) for row in cells}
-
-
-def names_in(path: str) -> set[str]:
-    """Return the names of the tests in the module at *path*."""
-    tree = ast.parse((ROOT / "tests" / path).read_text())
-    return {node.name for node in tree.body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)}
 
 
 def test_every_row_names_existing_tests() -> None:

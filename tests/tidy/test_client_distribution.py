@@ -9,7 +9,7 @@ import zipfile
 
 import pytest
 
-from tests.tidy.test_layers import ROOT, _running, parsed
+from tests.tidy.sources import ROOT, _running, parsed
 
 FOLDER = ROOT / "packaging" / "client"
 LIBRARIES = {"google", "hpack", "dns", "cryptography", "torch"}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from actcd.config.schema import DECLARED
-from tests.tidy.test_layers import modules
+from tests.tidy.sources import modules
 
 READERS = ("actors/seat", "cli", "config", "daemon")
 """Layers that read settings. All others get values."""

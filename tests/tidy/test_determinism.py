@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.tidy.test_layers import ROOT, modules, parsed
+from tests.tidy.sources import ROOT, modules, parsed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

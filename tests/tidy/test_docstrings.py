@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import re
 
-from tests.tidy.test_layers import MAY_IMPORT, ROOT, modules, parsed
+from tests.tidy.sources import MAY_IMPORT, ROOT, modules, parsed
 
 ELSEWHERE = re.compile(r"See [\w.`]+(\(\))?\.?")
 MODULE = re.compile(r"\w+\.py\b")

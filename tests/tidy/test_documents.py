@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.tidy.test_advisories import NAMED, names_in
-from tests.tidy.test_layers import MAY_IMPORT, ROOT, modules
+from tests.tidy.named_tests import NAMED, names_in
+from tests.tidy.sources import MAY_IMPORT, ROOT, modules
 from tools.bench import page, page_data
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ import ast
 
 import pytest
 
-from tests.tidy.test_layers import ROOT, modules, parsed
+from tests.tidy.sources import ROOT, modules, parsed
 
 OPEN_TYPES = {"object", "Any"}
 """Annotations that are no union, so that mypy cannot count their cases. Extensions have them."""

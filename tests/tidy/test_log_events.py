@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from actcd.config.schema import DECLARED
 from actcd.daemon.logging.event_ids import LIBRARY, MESSAGES
-from tests.tidy.test_layers import MAY_IMPORT, ROOT, modules, parsed
+from tests.tidy.sources import MAY_IMPORT, ROOT, modules, parsed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

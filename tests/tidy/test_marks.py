@@ -5,8 +5,8 @@ import re
 import subprocess
 import sys
 
-from tests.go_skips import unexpected_skips
-from tests.suites import FAST, TESTS, suite_of
+from tests.support.go_skips import unexpected_skips
+from tests.support.suites import FAST, TESTS, suite_of
 
 SKIPPING = """
 import pytest
@@ -37,7 +37,15 @@ def test_no_file_name_hides_tests():
 def test_unlisted_skips_fail_a_strict_run(tmp_path):
     (tmp_path / "test_functions.py").write_text(SKIPPING)
     (tmp_path / "test_module.py").write_text("import pytest; pytest.importorskip('absent', reason='no module')")
-    command = [sys.executable, "-m", "pytest", "--disable-plugin-autoload", "-p", "tests.skips", "--strict-skips"]
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "--disable-plugin-autoload",
+        "-p",
+        "tests.support.skips",
+        "--strict-skips",
+    ]
     command += ["--continue-on-collection-errors", tmp_path]
     done = subprocess.run(command, cwd=TESTS.parent, capture_output=True, text=True, check=False)
     assert done.returncode == 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from actcd.services.http.metric_families import FAMILIES
-from tests.tidy.test_layers import modules
+from tests.tidy.sources import modules
 
 COUNTERS = ("core", "services", "actors", "proxy", "daemon", "cli", "archive")
 NAME = re.compile(r'"((?:etcd|actcd|grpc_server|os_fd|promhttp|process_network|process_virtual)_[a-z_]+)"')

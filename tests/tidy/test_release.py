@@ -8,7 +8,7 @@ import yaml
 
 from actcd.release import STAMP, VERSION, commit_of
 from tests.e2e.upgrades.released import COMMITS
-from tests.tidy.test_layers import ROOT
+from tests.tidy.sources import ROOT
 
 SHA = "0123abcd" * 5
 ON_MAIN = "ref: refs/heads/main\n"

@@ -1,6 +1,6 @@
 """The cluster that people run: three machines with TLS, slow volumes, a network between them, and clients at each.
 
-The machines, disks and links are those of tests/illness, which need root. Their delays are a little longer than
+The machines, disks and links are those of tests/measured_faults, which need root. Their delays are a little longer than
 requested, so the floor of a put, one sync and one round trip, is measured on them, too.
 """
 
@@ -21,9 +21,9 @@ from google.protobuf.message import Message
 from actcd.proto import rpc_pb2
 from tests.e2e.client import connect
 from tests.e2e.harness import ROOT, initial_cluster
-from tests.illness import machines
-from tests.illness.member import MachineMember, peer_tls
-from tests.pki import Authority
+from tests.measured_faults import machines
+from tests.measured_faults.member import MachineMember, peer_tls
+from tests.support.pki import Authority
 from tools.bench import h2load, load
 from tools.bench.members import MEMBERS_COUNT, processor_s
 from tools.bench.rows import PUT, SECONDS_MIN, Bench, Row

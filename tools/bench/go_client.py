@@ -16,7 +16,7 @@ from actcd.net.ports import reserve_port
 from actcd.override import override
 from tests.e2e.cluster import Cluster, MemberProcess
 from tests.e2e.harness import ROOT, Server, running
-from tests.pki import Authority
+from tests.support.pki import Authority
 from tools.bench.members import MEMBERS_COUNT, SETTINGS
 from tools.bench.rows import SECONDS_MIN, Bench, Row
 

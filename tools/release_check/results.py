@@ -12,7 +12,7 @@ from tools.release_check.source import Source
 PASSED: Final = "passed"
 SUMMARY: Final = re.compile(
     r"^=* ?(\d+ (?:passed|failed|error).*) in [\d.]+s"  # pytest
-    r"|^\w+: (seeds \d+ to .*)"  # tests.seeds
+    r"|^\w+: (seeds \d+ to .*)"  # tests.sim.seeds
     r"|^(?:DONE|Done) (\d+ .*) in "  # gotestsum and libFuzzer
     r"|^(tested on: .*)",  # tools.pythons
     re.MULTILINE,

@@ -7,6 +7,7 @@ import pytest
 
 from actcd.proto import auth_pb2, election_pb2, lock_pb2
 from actcd.proto import rpc_pb2 as pb
+from tests.e2e.api.alarms import CORRUPT, FULL
 from tests.e2e.auth_client import CHEAP, AuthClient
 from tests.e2e.auth_table import CREATED, OK, delete, get, put, txn
 from tests.e2e.client import CALL_TIMEOUT_S, connect
@@ -14,8 +15,6 @@ from tests.e2e.harness import Program, Server, actcd, real_etcd, running
 
 pytestmark = pytest.mark.e2e
 
-FULL: Final = "RESOURCE_EXHAUSTED: etcdserver: mvcc: database space exceeded"
-CORRUPT: Final = "DATA_LOSS: etcdserver: corrupt cluster"
 PHASES: Final = (pb.NOSPACE, pb.CORRUPT, pb.NONE)
 """The last phase shows that each call is valid without an alarm, and that a cleared alarm forbids nothing."""
 

@@ -14,7 +14,7 @@ from tests.e2e import releases
 from tests.e2e.client import connect
 from tests.e2e.cluster import cluster_of, lengthen_log
 from tests.e2e.harness import Server, actcd, running, wait_for
-from tests.e2e.monitoring.test_metrics import page, samples_of, scrape, use
+from tests.e2e.monitoring.scraping import page, samples_of, scrape, use
 from tools.genfeatures import ALWAYS, ETCD, IN_PROXY, metric_rows
 
 pytestmark = pytest.mark.e2e

@@ -18,7 +18,7 @@ from tests.e2e.conftest import MakeServer
 from tests.e2e.differential import Failure, Outcome, Twins, outcome, seeds
 from tests.e2e.harness import SHORT_TIMEOUTS, Server, on_threads, real_etcd
 from tests.e2e.kv_requests import LEASE_IDS, ODD_LEASE_IDS, RequestMaker
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 

@@ -21,7 +21,7 @@ from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.conftest import MakeServer
 from tests.e2e.differential import Twins, seeds, without_ids
 from tests.e2e.harness import SHORT_TIMEOUTS, Server, actcd, real_etcd, wait_for
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 

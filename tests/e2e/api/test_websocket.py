@@ -17,7 +17,7 @@ from tests.e2e.auth_client import CHEAP, PASSWORD, AuthClient
 from tests.e2e.client import connect
 from tests.e2e.conftest import MakeServer
 from tests.e2e.harness import Server, actcd, real_etcd, running
-from tests.linux import needs_linux
+from tests.support.linux import needs_linux
 
 pytestmark = pytest.mark.e2e
 

@@ -14,7 +14,7 @@ from actcd import Client
 from actcd.archive.buckets.objects import open_objects
 from actcd.archive.errors import ObjectExists, ObjectsError
 from actcd.archive.format.catalog import Catalog
-from tests.e2e.archive.test_run import assert_equal, recording
+from tests.e2e.archive.recordings import assert_equal, recording
 from tests.e2e.harness import ROOT, reserve_port, wait_for
 
 PROGRAM = ROOT / "build" / "azurite" / "node_modules" / ".bin" / "azurite-blob"

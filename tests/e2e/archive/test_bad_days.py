@@ -21,37 +21,14 @@ from actcd.archive.writing.jobs import lock, maintain
 from actcd.archive.writing.options import Options
 from actcd.archive.writing.recording import Recording, read_clocks
 from actcd.archive.writing.source import cluster_and_revision
-from actcd.cli.client import program
 from actcd.proto import rpc_pb2 as rpc
-from tests.e2e.archive.test_restore import restore
-from tests.e2e.archive.test_run import WAIT_S, recording, source_of
+from tests.e2e.archive.commands import copy_of, reaches, run
+from tests.e2e.archive.recordings import WAIT_S, recording, source_of
+from tests.e2e.archive.restores import restore
 from tests.e2e.client import connect
 from tests.e2e.harness import SHORT_TIMEOUTS, actcd, real_etcd, running, wait_for
-from tests.e2e.recovery.test_snapshots import restored
 
 pytestmark = pytest.mark.e2e
-
-
-def run(*arguments):
-    return program.run(["archive", *map(str, arguments)], {})
-
-
-def reaches(objects, revision, timeline=1):
-    def holds():
-        newest = Catalog.of(objects.list()).newest
-        return newest.number == timeline and newest.latest() >= revision
-
-    wait_for(holds, WAIT_S, f"revision {revision} is in timeline {timeline}")
-
-
-def copy_of(production, url, directory, *flags):
-    """Restore the archive with the peer URL of *production*, and so with its cluster id. It listens on other ports."""
-    snapshot, config = directory.with_suffix(".db"), production.config()
-    assert run("restore", url, f"--snapshot-file={snapshot}") == 0
-    same = {name: config[name] for name in ("initial-cluster", "initial-advertise-peer-urls")}
-    copy, _ = restored(production.program, snapshot, directory, *(f"--{name}={same[name]}" for name in same), *flags)
-    copy.settings = {**copy.settings, **same}
-    return copy
 
 
 @pytest.mark.parametrize(

@@ -18,9 +18,9 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
 from actcd.cli.client import program
 from actcd.services.http.metric_families import FAMILIES
-from tests.e2e.archive.test_run import recording
+from tests.e2e.archive.recordings import recording
 from tests.e2e.harness import ROOT, actcd, reserve_port, wait_for
-from tests.e2e.installation.test_docs import blocks
+from tests.e2e.installation.code_blocks import blocks
 
 pytestmark = pytest.mark.e2e
 

@@ -18,8 +18,8 @@ from actcd.archive.timelines.retention import Policy
 from actcd.archive.timelines.writer_lock import read_claim
 from actcd.archive.writing.jobs import maintain
 from tests.e2e import releases
-from tests.e2e.archive.test_bad_days import copy_of, run
-from tests.e2e.archive.test_run import MemoryBucket, recording
+from tests.e2e.archive.commands import copy_of, run
+from tests.e2e.archive.recordings import MemoryBucket, recording
 from tests.e2e.harness import ACTCD, ROOT, Server, actcd, running, wait_for
 
 pytestmark = [pytest.mark.e2e, pytest.mark.archive, pytest.mark.long]

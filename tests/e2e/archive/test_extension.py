@@ -1,9 +1,7 @@
 """ArchiveActor in a member, and the archived history on its console."""
 
 import json
-from base64 import b64decode, b64encode
-from contextlib import closing
-from http.client import HTTPConnection
+from base64 import b64decode
 
 import pytest
 
@@ -13,26 +11,16 @@ from actcd.archive.format.base import auth_version_of
 from actcd.archive.format.catalog import Catalog
 from actcd.archive.timelines.identity import ensure_archive
 from actcd.proto import rpc_pb2 as rpc
+from tests.e2e.archive.history import WAIT_S, history
 from tests.e2e.client import connect
 from tests.e2e.harness import wait_for
 
 pytestmark = pytest.mark.e2e
 
-WAIT_S = 40.0
-
 
 def settings(objects, every_s=0.05):
     archive = {"actor": "actcd.extensions.archive:ArchiveActor", "options": {"to": objects.url, "every-s": every_s}}
     return {"extensions": [archive, {"actor": "actcd.extensions.console.actor:ConsoleActor"}], "bcrypt-cost": 4}
-
-
-def history(server, token, key):
-    """Return the HTTP status and the body of the console's response."""
-    headers = {"content-type": "application/json", "authorization": token}
-    with closing(HTTPConnection(server.endpoint, timeout=WAIT_S)) as connection:
-        connection.request("POST", "/console/api/archived", json.dumps({"key": b64encode(key).decode()}), headers)
-        response = connection.getresponse()
-        return response.status, response.read()
 
 
 def test_the_console_shows_archived_keys_to_users_who_can_read_them(make_server, tmp_path):

@@ -16,7 +16,7 @@ from actcd.cli.archive import points
 from actcd.cli.client import program
 from actcd.proto.rpc_pb2 import LeaseGrantRequest, StatusRequest
 from actcd.testing import Node
-from tests.archives import Source
+from tests.support.archives import Source
 
 if TYPE_CHECKING:
     from pathlib import Path

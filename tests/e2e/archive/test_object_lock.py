@@ -15,7 +15,7 @@ import pytest
 from actcd.archive import Archive, ArchiveError
 from tests.e2e.forked import run_command
 from tests.e2e.harness import ROOT, wait_for
-from tests.e2e.installation.test_docs import blocks
+from tests.e2e.installation.code_blocks import blocks
 from tests.e2e.s3 import S3Server, needs_s3
 from tests.e2e.seats import PATIENCE_S, Seats
 

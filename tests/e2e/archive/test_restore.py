@@ -14,27 +14,14 @@ from actcd.archive.format.catalog import Catalog
 from actcd.cli.client import program
 from actcd.proto.rpc_pb2 import HashKVRequest
 from tests.e2e import releases
-from tests.e2e.archive.test_run import WAIT_S, random_change, recording
+from tests.e2e.archive.recordings import WAIT_S, random_change, recording
+from tests.e2e.archive.restores import restore
 from tests.e2e.client import connect
-from tests.e2e.harness import SHORT_TIMEOUTS, Server, actcd, running, wait_for
-from tests.e2e.recovery.test_snapshots import MAKERS, PROGRAMS, fill, restored, state
-from tests.samples import sampled
+from tests.e2e.harness import actcd, running, wait_for
+from tests.e2e.recovery.snapshots import MAKERS, PROGRAMS, fill, state
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
-
-
-def restore(url, target, *flags):
-    """Restore the archive into a server of the program *target*, which is not started yet."""
-    directory, maker = target
-    if maker.name != "actcd":
-        snapshot = directory.with_suffix(".db")
-        assert program.run(["archive", "restore", str(url), f"--snapshot-file={snapshot}", *flags], {}) == 0
-        return restored(maker, snapshot, directory)[0]
-    server = Server(maker, directory, {**SHORT_TIMEOUTS, "data-dir": str(directory / "restored")})
-    cluster = server.config()["initial-cluster"]
-    urls = [f"--initial-cluster={cluster}", f"--initial-advertise-peer-urls={cluster.partition('=')[2]}"]
-    assert program.run(["archive", "restore", str(url), f"--data-dir={server.data_dir}", *urls, *flags], {}) == 0
-    return server
 
 
 def record(source, folder, seed=1, count=40):

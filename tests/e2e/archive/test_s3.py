@@ -19,7 +19,7 @@ from actcd.archive.errors import ObjectsError
 from actcd.client import EtcdError
 from actcd.proto import rpc_pb2 as rpc
 from tests.e2e import releases
-from tests.e2e.archive.test_restore import restore
+from tests.e2e.archive.restores import restore
 from tests.e2e.client import connect
 from tests.e2e.harness import ACTCD, ROOT, Server, actcd, reserve_port, running, wait_for
 from tests.e2e.s3 import S3Server, needs_s3

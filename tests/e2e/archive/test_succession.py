@@ -11,8 +11,8 @@ from actcd.archive.timelines.lineage import ChoiceNeeded
 from actcd.archive.writing import takeover
 from actcd.archive.writing.jobs import maintain
 from actcd.cli.client import program
-from tests.e2e.archive.test_bad_days import copy_of, reaches, run
-from tests.e2e.archive.test_run import WAIT_S, recording
+from tests.e2e.archive.commands import copy_of, reaches, run
+from tests.e2e.archive.recordings import WAIT_S, recording
 from tests.e2e.harness import actcd, running, wait_for
 
 pytestmark = pytest.mark.e2e

@@ -11,24 +11,16 @@ from pathlib import Path
 import pytest
 
 from actcd.proto import rpc_pb2
-from tests.dns_server import serving
 from tests.e2e.client import CALL_TIMEOUT_S, connect
+from tests.e2e.clusters.with_dns import WITH_DNS
 from tests.e2e.harness import Program, Server, actcd, etcd_tool, real_etcd, reserve_port, running, wait_for
-from tests.pki import Authority
+from tests.support.dns_server import serving
+from tests.support.pki import Authority
 
 pytestmark = pytest.mark.e2e
 
 DISCOVERY = "/usr/bin/discovery.etcd.io"
 OLD_ETCD = "/usr/bin/etcd"
-
-WITH_DNS = """
-import sys, dns.resolver
-resolver = dns.resolver.Resolver(configure=False)
-resolver.nameservers, resolver.port = ["127.0.0.1"], int(sys.argv.pop(1))
-dns.resolver.default_resolver = resolver
-from actcd.cli.__main__ import main
-main()
-"""
 
 
 @contextmanager

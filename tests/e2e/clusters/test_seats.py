@@ -4,8 +4,8 @@ import json
 import shutil
 import signal
 import ssl
-from contextlib import closing, suppress
-from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from contextlib import closing
+from http.client import HTTPConnection, HTTPSConnection
 
 import pytest
 
@@ -14,11 +14,12 @@ from actcd.archive.format.catalog import Catalog
 from actcd.proto import rpc_pb2 as rpc
 from tests.e2e import small_disks
 from tests.e2e.client import connect
+from tests.e2e.clusters.seat_keys import fill, get
 from tests.e2e.corrupt import change_one_byte
 from tests.e2e.forked import run_command
 from tests.e2e.harness import Server, actcd, real_etcd, reserve_port, wait_for
 from tests.e2e.seats import PATIENCE_S, Seats
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
 
@@ -27,22 +28,6 @@ pytestmark = [pytest.mark.e2e, pytest.mark.long]
 def seats(tmp_path):
     with closing(Seats(tmp_path)) as made:
         yield made
-
-
-def fill(seats, count=20):
-    values = {f"k{number}": b"value %04d" % number for number in range(count)}
-    with seats.client() as client:
-        for key, value in values.items():
-            client.put(key, value)
-    return values
-
-
-def get(connection, path):
-    with closing(connection), suppress(OSError, HTTPException):
-        connection.request("GET", path)
-        response = connection.getresponse()
-        return response.status, response.read().decode()
-    return 0, ""
 
 
 def overview(seat):

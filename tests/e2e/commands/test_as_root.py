@@ -11,7 +11,7 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import IDENTITY
 from actcd.cli.data.owners import give_to_owner
 from actcd.cli.tools import programs
-from tests.e2e.commands.test_client import run_client, told
+from tests.e2e.commands.client_runs import run_client, told
 from tests.e2e.harness import Server, actcd, running
 
 pytestmark = [pytest.mark.e2e, pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")]

@@ -4,26 +4,25 @@ The scripts are those with which etcdctl compares the servers. Ours runs against
 each client uses the other project's server.
 """
 
-import io
 import json
 import re
 import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
 from actcd import Node
-from actcd.cli.client import connection, kv, program
+from actcd.cli.client import connection, kv
 from actcd.proto.rpc_pb2 import MemberListRequest
 from tests.e2e import releases
 from tests.e2e.auth_client import CHEAP
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.commands.test_etcdctl import ADMIN, AUTH, KEY_VALUE, LEASES, MEMBER, TXN, Session, Step
+from tests.e2e.commands.client_runs import run_client, told
+from tests.e2e.commands.etcdctl_scripts import ADMIN, AUTH, KEY_VALUE, LEASES, MEMBER, TXN, Session, Step
 from tests.e2e.harness import (
     ROOT,
     SHORT_TIMEOUTS,
@@ -35,8 +34,8 @@ from tests.e2e.harness import (
     running_together,
     wait_for,
 )
-from tests.pki import Authority
-from tests.samples import sampled
+from tests.support.pki import Authority
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
@@ -92,26 +91,6 @@ MORE: Sequence[Step] = (
     "downgrade cancel",
     "downgrade validate new",
 )
-
-
-@contextmanager
-def standard_input(content: bytes) -> Iterator[None]:
-    """Use *content* as standard input."""
-    before = sys.stdin
-    sys.stdin = io.TextIOWrapper(io.BytesIO(content))
-    try:
-        yield
-    finally:
-        sys.stdin = before
-
-
-def run_client(*arguments: str, stdin: str = "", **environ: str) -> subprocess.CompletedProcess[str]:
-    """Run a client command like `actcd`, but in this process: starting Python would take longer than the call."""
-    out = io.TextIOWrapper(io.BytesIO(), encoding="utf-8", errors="surrogateescape", write_through=True)
-    with redirect_stdout(out), redirect_stderr(io.StringIO()) as err, standard_input(stdin.encode()):
-        code = program.run(arguments, environ)
-    out.seek(0)
-    return subprocess.CompletedProcess(arguments, code, out.read(), err.getvalue())
 
 
 class OurSession(Session):
@@ -184,13 +163,6 @@ def node() -> Iterator[Node]:
     """A member in this process."""
     with Node() as started:
         yield started
-
-
-def told(*arguments: str, stdin: str = "", **environ: str) -> str:
-    """Run a command that must succeed, and return its output."""
-    done = run_client(*arguments, stdin=stdin, **environ)
-    assert (done.returncode, done.stderr) == (0, ""), arguments
-    return done.stdout
 
 
 def test_status_prints_a_row_for_each_endpoint(node: Node) -> None:

@@ -14,7 +14,7 @@ from actcd.net import dns_srv
 from actcd.proto.rpc_pb2 import AuthenticateRequest
 from tests.e2e import releases
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.commands.test_client import run_client, told
+from tests.e2e.commands.client_runs import run_client, told
 from tests.e2e.harness import Server, actcd, running_together
 from tools.genfeatures import ETCD
 

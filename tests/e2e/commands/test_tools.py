@@ -4,21 +4,18 @@ Their output equals the server's own answers, and they change nothing that they 
 """
 
 import hashlib
-import io
 import json
 import shutil
-import subprocess
 from collections.abc import Iterator
-from contextlib import redirect_stderr, redirect_stdout
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from actcd.cli.tools import programs
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest
 from tests.e2e.client import connect
+from tests.e2e.commands.tool_runs import run_tool
 from tests.e2e.harness import Server, actcd, real_etcd, run_etcdctl, running
 
 pytestmark = pytest.mark.e2e
@@ -30,14 +27,6 @@ READERS = (
     ("dump-db", "list-bucket", "{}"),
     ("dump-db", "hash", "{}"),
 )
-
-
-def run_tool(*arguments: object) -> subprocess.CompletedProcess[str]:
-    """Run a tool like `actcd`, but in this process: starting Python takes longer than most tools do."""
-    words = [str(argument) for argument in arguments]
-    with redirect_stdout(io.StringIO()) as out, redirect_stderr(io.StringIO()) as err:
-        code = programs.run(programs.TOOLS[words[0]], words[1:])
-    return subprocess.CompletedProcess(words, code, out.getvalue(), err.getvalue())
 
 
 def told(*arguments: object) -> str:

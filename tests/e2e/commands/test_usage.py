@@ -20,7 +20,7 @@ from actcd.client import errors
 from actcd.proto import rpc_pb2 as pb
 from actcd.storage.bbolt.reader import BoltFile
 from tests.e2e.harness import CONFIG_FILE_NAME, real_etcd, wait_for
-from tests.usage_model import counted, random_key, random_txn
+from tests.support.usage_model import counted, random_key, random_txn
 
 pytestmark = pytest.mark.e2e
 

@@ -20,7 +20,7 @@ from actcd.core.steps import finish
 from actcd.files import piecewise_delete
 from actcd.storage import leveldb, leveldb_opening, leveldb_repair
 from actcd.storage.records import cleaning, log, segment
-from tests.power_loss import Disk, can_record, record_calls
+from tests.support.power_loss import Disk, can_record, record_calls
 
 pytestmark = pytest.mark.e2e
 

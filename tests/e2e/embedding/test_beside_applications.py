@@ -5,12 +5,15 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import pytest
 
 from tests.e2e.harness import ROOT
+from tests.e2e.installation.installer import uv
+
+if TYPE_CHECKING:
+    from pathlib import Path
 
 pytestmark = pytest.mark.e2e
 
@@ -79,13 +82,6 @@ def test_a_client_that_needs_protobuf_without_its_c_code():
         with client.lock("door"):
             assert client.get("greeting")[0] == b"hello"
 """
-
-
-def uv(*command: str) -> subprocess.CompletedProcess[str]:
-    """Run uv, which creates an environment within seconds."""
-    environment = {**os.environ, "ACTCD_PURE": "1"}
-    path = Path(sys.executable).with_name("uv")
-    return subprocess.run([path, *command], env=environment, capture_output=True, text=True, check=False)
 
 
 def write_application(folder: Path) -> None:

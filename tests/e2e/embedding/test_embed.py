@@ -27,7 +27,7 @@ from actcd.daemon.embed import Cluster, ConfigError, ManagedServer, Node, NodeEr
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.harness import USES_THREADS, wait_for
-from tests.linux import needs_linux
+from tests.support.linux import needs_linux
 
 if TYPE_CHECKING:
     from collections.abc import Callable

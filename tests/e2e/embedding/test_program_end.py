@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 

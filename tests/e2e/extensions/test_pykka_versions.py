@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.embedding.test_beside_applications import uv
 from tests.e2e.harness import ROOT
+from tests.e2e.installation.installer import uv
 
 pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.long]
 

@@ -9,7 +9,7 @@ import pytest
 from actcd.extension import RequestMessage, stream
 from actcd.testing import Node
 from tests.e2e.extensions.helpers import WAIT_S, ask, entry
-from tests.e2e.extensions.test_routes import Shop
+from tests.e2e.extensions.shop import Shop
 
 pytestmark = pytest.mark.e2e
 

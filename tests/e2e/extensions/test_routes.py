@@ -8,39 +8,13 @@ from google.protobuf.wrappers_pb2 import StringValue
 from prometheus_client import Counter, Gauge, Histogram
 
 from actcd.client import Client, PermissionDenied, Unauthenticated
-from actcd.extension import Code, ObservedCalls, PageRequest, Refused, RequestMessage, Response, page, rpc, stream
+from actcd.extension import ObservedCalls, PageRequest
 from actcd.testing import ExtensionError, Node
 from tests.e2e.extensions.helpers import WAIT_S, Puppet, ask, entry, logged
+from tests.e2e.extensions.shop import Shop
 from tests.e2e.harness import wait_for
 
 pytestmark = pytest.mark.e2e
-
-
-class Shop(Puppet):
-    @page("/read")
-    def read(self, request):
-        item = request.client.get(request.query["key"])
-        if item is None:
-            raise Refused("no such key", Code.NOT_FOUND)
-        return {"user": request.user, "text": item.text}
-
-    @page("/open/", public=True)
-    def look(self, request):
-        return request.client.get("secret").text if request.query else request.path
-
-    @page("/open/", method="PUT")
-    def divide(self, request):
-        return Response(1 / request.json(), 201)
-
-    @rpc("/shop.Shop/Read", StringValue)
-    def call(self, request):
-        return StringValue(value=request.client.get(request.message.value).text)
-
-    @stream("/shop.Shop/Echo")
-    def echo(self, opened, message):
-        if isinstance(message, RequestMessage):
-            self.node.send_to_client(opened, message.payload)
-            self.node.finish(opened)
 
 
 class Old(Puppet):

@@ -13,18 +13,13 @@ import pytest
 import yaml
 
 from tests.e2e.harness import ROOT, Server, actcd, etcd_tool, running, wait_for
+from tests.e2e.installation.code_blocks import blocks
 
 if TYPE_CHECKING:
     from pathlib import Path
 
 
 pytestmark = pytest.mark.e2e
-
-
-def blocks(document: str, language: str) -> list[str]:
-    """Return all code blocks of *language* in a document, in order."""
-    text = (ROOT / "docs" / document).read_text()
-    return re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
 
 
 def named(document: str, name: str) -> str:

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.harness import reserve_port, wait_for
-from tests.e2e.installation.test_docs import blocks
+from tests.e2e.installation.code_blocks import blocks
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
 

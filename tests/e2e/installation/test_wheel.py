@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.e2e.harness import ROOT, Program, Server, running
-from tests.samples import sampled
+from tests.support.samples import sampled
 from tools.compiled import missing_requirement, sources
 
 if TYPE_CHECKING:

@@ -6,11 +6,11 @@ from http.client import HTTPConnection
 import pyrage
 
 from actcd import Client
-from tests.e2e.clusters.test_seats import get
+from tests.e2e.clusters.seat_keys import get
 from tests.e2e.forked import run_command
 from tests.e2e.harness import reserve_port
 from tests.e2e.seats import Seats
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 PATIENCE_S = 300.0
 """After a restore, up to four seats join one after another."""

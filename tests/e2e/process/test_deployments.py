@@ -14,7 +14,7 @@ from actcd.release import VERSION
 from tests.e2e.forked import run_command
 from tests.e2e.harness import ROOT, Server, actcd, running, wait_for
 from tests.e2e.seats import PATIENCE_S, Seats
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 pytestmark = pytest.mark.e2e
 

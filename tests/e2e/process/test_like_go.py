@@ -21,8 +21,8 @@ from tests.e2e.client import connect
 from tests.e2e.cluster import Cluster
 from tests.e2e.grpc_proxies import GrpcProxy, actcd_proxy, proxying
 from tests.e2e.harness import ACTCD, Program, Server, actcd, real_etcd, reserve_port, wait_for
-from tests.linux import needs_linux
-from tests.pki import Authority
+from tests.support.linux import needs_linux
+from tests.support.pki import Authority
 
 pytestmark = [pytest.mark.e2e, needs_linux]
 

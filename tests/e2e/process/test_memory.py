@@ -10,7 +10,7 @@ import pytest
 from actcd import Client
 from actcd.proto.rpc_pb2 import RangeRequest
 from tests.e2e.harness import ROOT, Server, actcd, running, wait_for
-from tests.linux import needs_linux
+from tests.support.linux import needs_linux
 
 pytestmark = pytest.mark.e2e
 

@@ -20,7 +20,7 @@ from actcd.proto import rpc_pb2
 from actcd.testing import Node as NodeForTests
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.harness import Server, on_threads, reserve_port, running, wait_for
-from tests.linux import needs_linux
+from tests.support.linux import needs_linux
 
 pytestmark = pytest.mark.e2e
 

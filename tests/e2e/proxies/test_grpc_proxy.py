@@ -21,7 +21,7 @@ from actcd.proto import lock_pb2, rpc_pb2
 from tests.e2e.auth_client import CHEAP
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.cluster import cluster_of
-from tests.e2e.commands.test_etcdctl import SCRIPTS, Session, Step
+from tests.e2e.commands.etcdctl_scripts import SCRIPTS, Session, Step
 from tests.e2e.conftest import MakeServer
 from tests.e2e.grpc_proxies import GrpcProxy, actcd_proxy, etcd_proxy, proxying
 from tests.e2e.harness import (
@@ -35,7 +35,7 @@ from tests.e2e.harness import (
     running_together,
     wait_for,
 )
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.dns_server import serving
-from tests.e2e.clusters.test_discovery import WITH_DNS
+from tests.e2e.clusters.with_dns import WITH_DNS
 from tests.e2e.grpc_proxies import GrpcProxy
 from tests.e2e.harness import Program, actcd, wait_for
-from tests.e2e.security.test_tls import Site, wait_until_up
+from tests.e2e.security.tls_site import Site, wait_until_up
+from tests.support.dns_server import serving
 
 if TYPE_CHECKING:
     from pathlib import Path

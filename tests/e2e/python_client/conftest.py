@@ -9,6 +9,7 @@ import pytest
 from tests.e2e import releases
 from tests.e2e.harness import Server, actcd, real_etcd, running
 from tests.e2e.python_client.forms import Forms
+from tests.e2e.python_client.secured_member import secured  # noqa: F401 - a fixture
 
 PROGRAMS = {"actcd": actcd, "etcd": real_etcd, "newest-etcd": releases.etcd}
 

@@ -12,13 +12,12 @@ import pytest
 import actcd.client
 from actcd.client import AsyncClient, Client, EtcdError, Put
 from actcd.proto import rpc_pb2 as rpc
-from tests.samples import sampled
+from tests.e2e.python_client.waiting import TTL_S, WAIT_S, block, watcher_count
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 
 CANCELLED = object()
-TTL_S = 1000
-WAIT_S = 40
 
 
 class Canceller:
@@ -64,11 +63,6 @@ class Canceller:
                 error = asyncio.CancelledError()
         assert not is_hit, "the cancellation was swallowed"
         return result
-
-
-async def block(manager):
-    async with manager:
-        await asyncio.sleep(0)
 
 
 async def reads(client, run):
@@ -230,11 +224,6 @@ async def closing(client, run):
 
 QUICK = (reads, writes, leases, expiring_keys, ranges, watches, caches, streams, locks, elections, barriers, queues)
 PROGRAMS = (*QUICK, closing, snapshots, administration)
-
-
-def watcher_count(client):
-    present = client._connections.streams._present
-    return present and len(present[1]._watchers) + len(present[1]._requested)
 
 
 @pytest.mark.parametrize("when", sampled(["waiting", "woken", "again"], "waiting"))

@@ -7,7 +7,7 @@ import pytest
 
 from actcd.client import AsyncClient, Put
 from actcd.proto import rpc_pb2 as rpc
-from tests.e2e.python_client.test_cancellation import TTL_S, WAIT_S, block, watcher_count
+from tests.e2e.python_client.waiting import TTL_S, WAIT_S, block, watcher_count
 
 pytestmark = pytest.mark.e2e
 

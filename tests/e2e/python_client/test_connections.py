@@ -10,15 +10,16 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import pytest
 
 from actcd.client import Client, OutcomeUnknown, TimedOut, Unavailable
 from actcd.extensions.console.fetch import Fetcher
 from tests.e2e.harness import Server, actcd, real_etcd, reserve_port, running, wait_for
-from tests.linux import needs_linux
-from tests.pki import Authority, replace
+from tests.e2e.python_client.secured_member import Secured
+from tests.support.linux import needs_linux
+from tests.support.pki import Authority, replace
 
 pytestmark = pytest.mark.e2e
 
@@ -171,34 +172,6 @@ def test_a_wrong_scheme_is_named_at_an_etcd_that_only_closes_the_connection(make
                 wait_for_error(make_client(url, verify=False), advice)
 
 
-class Secured(NamedTuple):
-    """A member with a plain address and one that wants certificates."""
-
-    server: Server
-    plain: str
-    endpoint: str
-    authority: Authority
-
-
-@pytest.fixture(scope="module")
-def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
-    """Its certificate is for encipherment alone, as the Kubernetes documentation has it."""
-    folder = tmp_path_factory.mktemp("secured")
-    authority = Authority(folder)
-    member = authority.issue("member", for_encipherment=True)
-    with closing(reserve_port()) as reservation:
-        server = Server(actcd(), folder / "data")
-        url = f"https://127.0.0.1:{reservation.getsockname()[1]}"
-        files = {"cert-file": str(member.pem), "key-file": str(member.key), "trusted-ca-file": str(authority.pem)}
-        server.settings = {
-            "listen-client-urls": f"http://{server.endpoint},{url}",
-            "advertise-client-urls": url,
-            "client-transport-security": {**files, "client-cert-auth": True},
-        }
-        with running(server):
-            yield Secured(server, server.endpoint, url, authority)
-
-
 def test_certificates_for_encipherment_are_accepted(make_client: Callable[..., Any], secured: Secured) -> None:
     """The member's certificate has the key usage of encipherment alone, which gRPC rejects."""
     ours = secured.authority.issue("client")
@@ -332,7 +305,7 @@ import sys
 from actcd import Client
 
 loaded = {name for name in sys.modules if name.startswith("actcd.") and name.split(".")[1] not in {"client", "proto"}}
-connecting = {"actcd.net", "actcd.net.dialing", "actcd.net.http_proxy"}
+connecting = {"actcd.net", "actcd.net.dialing", "actcd.net.http_proxy", "actcd.net.keep_alive"}
 assert loaded == {"actcd.core", "actcd.core.watch_position", "actcd.moved", *connecting}, loaded
 assert not {"asyncio", "grpc", "ssl", "pykka"} & sys.modules.keys()
 from actcd import AsyncClient

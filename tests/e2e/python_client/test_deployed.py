@@ -17,8 +17,8 @@ from tests.e2e import releases
 from tests.e2e.cluster import SharedCluster
 from tests.e2e.harness import ROOT, Server, actcd, reserve_port, running, wait_for
 from tests.e2e.python_client.balancers import Relay, balancer
-from tests.e2e.python_client.test_faults import Traffic
-from tests.samples import sampled
+from tests.e2e.python_client.traffic import Traffic
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.harness import ROOT
-from tests.e2e.python_client.test_connections import secured  # noqa: F401 - a fixture
 
 pytestmark = [pytest.mark.e2e, pytest.mark.client]
 
@@ -75,7 +74,7 @@ def environment(tmp_path):
     return Environment(tmp_path)
 
 
-def test_the_client_installs_alone_from_a_git_url(environment, secured):  # noqa: F811
+def test_the_client_installs_alone_from_a_git_url(environment, secured):
     """Without cryptography, OpenSSL verifies certificates."""
     if not (ROOT / ".git").exists():
         pytest.skip("this is no git repository")
@@ -89,13 +88,13 @@ def test_the_client_installs_alone_from_a_git_url(environment, secured):  # noqa
     assert environment.run(SECURED, secured.endpoint, secured.authority.pem, ours.pem, ours.key) == "refused"
 
 
-def test_an_editable_installation_uses_the_checkout(environment, secured):  # noqa: F811
+def test_an_editable_installation_uses_the_checkout(environment, secured):
     environment.pip("install", "--editable", SOURCE)
     assert Path(environment.run(USE, secured.plain)).samefile(ROOT / "actcd" / "__init__.py")
     assert environment.run("import actcd_client, importlib.util; print(importlib.util.find_spec('config'))") == "None"
 
 
-def test_either_distribution_survives_the_removal_of_the_other(environment, secured):  # noqa: F811
+def test_either_distribution_survives_the_removal_of_the_other(environment, secured):
     for removed, remaining in (("actcd", "actcd_client/lib/actcd"), ("actcd-client", "site-packages/actcd")):
         environment.pip("install", "--no-deps", "--no-compile", ROOT, SOURCE, "hpack", "protobuf")
         assert "actcd_client" not in environment.run(USE, secured.plain)
@@ -103,7 +102,7 @@ def test_either_distribution_survives_the_removal_of_the_other(environment, secu
         assert str(Path(environment.run(USE, secured.plain)).parent).endswith(remaining)
 
 
-def test_the_oldest_protobuf_and_etcd3_work_beside_it(environment, secured, tmp_path):  # noqa: F811
+def test_the_oldest_protobuf_and_etcd3_work_beside_it(environment, secured, tmp_path):
     """The wheel is built from the source package."""
     subprocess.run([sys.executable, "-m", "hatchling", "build", "-t", "sdist", "-d", tmp_path], cwd=SOURCE, check=True)
     environment.pip("install", *tmp_path.glob("*.tar.gz"), "protobuf==3.20.2", "etcd3==0.12.0")

@@ -14,7 +14,7 @@ from tests.e2e.client import connect
 from tests.e2e.cluster import Cluster
 from tests.e2e.harness import ACTCD, reserve_port, wait_for
 from tests.e2e.python_client.balancers import Relay
-from tests.pki import Authority, replace
+from tests.support.pki import Authority, replace
 
 PATIENCE_S = 60
 

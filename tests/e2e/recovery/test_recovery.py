@@ -7,13 +7,13 @@ from contextlib import closing
 import pytest
 
 from actcd import Client
-from actcd.archive import Archive, ArchiveError
-from tests.e2e.clusters.test_seats import fill
+from tests.e2e.clusters.seat_keys import fill
 from tests.e2e.corrupt import change_one_byte
 from tests.e2e.forked import ForkedProcess, run_command
 from tests.e2e.harness import actcd, wait_for
+from tests.e2e.recovery.backups import put, restore_by_hand, saved, wait_until_archived, with_archive
 from tests.e2e.seats import PATIENCE_S, Seat, Seats
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long, pytest.mark.extended]
 
@@ -22,43 +22,6 @@ pytestmark = [pytest.mark.e2e, pytest.mark.long, pytest.mark.extended]
 def seats(tmp_path):
     with closing(Seats(tmp_path)) as made:
         yield made
-
-
-def saved(seats, name="a"):
-    seats.values(name)
-    path = seats.directory / "snapshot"
-    assert run_command(["snapshot", "save", str(path), "--endpoints", seats[name].endpoint], {}).returncode == 0
-    return path
-
-
-def put(seats, key, names=None):
-    with seats.client(names) as client:
-        return client.put(key, "x")
-
-
-def restore_by_hand(seat, snapshot, cluster=()):
-    members = ",".join(f"{each.name}={each.peer_url}" for each in cluster or [seat])
-    flags = f"--initial-cluster={members}", f"--initial-advertise-peer-urls={seat.peer_url}"
-    flags += f"--name={seat.name}", f"--data-dir={seat.data_dir}"
-    assert run_command(["snapshot", "restore", str(snapshot), *flags], {}).returncode == 0
-
-
-def with_archive(seats):
-    options = {"to": str(seats.directory / "archive"), "every-s": 0.2}
-    seats.settings["extensions"] = [{"actor": "actcd.extensions.archive:ArchiveActor", "options": options}]
-    return options
-
-
-def wait_until_archived(seats, key, timeline):
-    def is_archived():
-        time.sleep(0.2)
-        try:
-            return Archive(str(seats.directory / "archive"), timeline=timeline).get(key)
-        except ArchiveError:
-            return False
-
-    put(seats, key)
-    wait_for(is_archived, PATIENCE_S, f"{key} is in timeline {timeline}")
 
 
 def test_a_restore_checks_and_asks_first_and_raises_the_revision_each_time(seats, tmp_path):

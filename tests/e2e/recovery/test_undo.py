@@ -14,10 +14,10 @@ import pytest
 from actcd import AsyncClient
 from actcd.client.blocking import renewer
 from actcd.proto import raft_pb2
-from tests.e2e.clusters.test_seats import fill
+from tests.e2e.clusters.seat_keys import fill
 from tests.e2e.forked import ForkedProcess, run_command
 from tests.e2e.harness import wait_for
-from tests.e2e.recovery.test_recovery import put, restore_by_hand, saved, wait_until_archived, with_archive
+from tests.e2e.recovery.backups import put, restore_by_hand, saved, wait_until_archived, with_archive
 from tests.e2e.seats import PATIENCE_S, Seats
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long, pytest.mark.extended]

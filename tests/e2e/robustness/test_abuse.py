@@ -26,7 +26,7 @@ from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, CHANNEL_OPTIONS, Stubs, connect
 from tests.e2e.differential import Failure, outcome
 from tests.e2e.harness import ROOT, Server, real_etcd, wait_for
-from tests.linux import needs_linux
+from tests.support.linux import needs_linux
 
 pytestmark = pytest.mark.e2e
 

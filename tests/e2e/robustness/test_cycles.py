@@ -18,8 +18,8 @@ from tests.e2e.grpc_proxies import GrpcProxy, actcd_proxy
 from tests.e2e.harness import ACTCD, ROOT, Program, Server, actcd, reserve_port, running, wait_for
 from tests.e2e.life.site import PASSWORD, Site
 from tests.fuzz.odd.surface import PAGES
-from tests.pki import Authority
-from tests.samples import sampled
+from tests.support.pki import Authority
+from tests.support.samples import sampled
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long, pytest.mark.timeout(900)]
 

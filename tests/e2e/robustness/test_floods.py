@@ -13,7 +13,7 @@ from tests.e2e import floods
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.cluster import Cluster
 from tests.e2e.harness import actcd, wait_for
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 

@@ -12,7 +12,7 @@ from tests.e2e.harness import wait_for
 from tests.fuzz.odd import wire
 from tests.fuzz.odd.run import MODES, run
 from tests.fuzz.odd.sender import UPGRADE
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 

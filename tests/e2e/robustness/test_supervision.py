@@ -27,7 +27,7 @@ from tests.e2e.harness import reserve_port, wait_for
 from tests.e2e.robustness.listeners import listeners_of
 from tests.fuzz.odd import wire
 from tests.fuzz.odd.surface import JSON_PATHS, METHODS, PAGES
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 pytestmark = [
     pytest.mark.e2e,

@@ -12,7 +12,7 @@ from typing import Any, Final
 import pytest
 
 from actcd.proto import rpc_pb2 as pb
-from tests.e2e.api.test_alarms import CORRUPT, FULL
+from tests.e2e.api.alarms import CORRUPT, FULL
 from tests.e2e.auth_client import CHEAP, AuthClient
 from tests.e2e.auth_table import DENIED, EMPTY, ENDED, OK, TABLE, Row
 from tests.e2e.client import connect

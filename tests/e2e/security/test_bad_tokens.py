@@ -26,8 +26,7 @@ from tests.e2e.bad_requests import BadBytes, BadJson, is_harmless
 from tests.e2e.client import connect
 from tests.e2e.differential import seeds
 from tests.e2e.harness import Server, actcd, real_etcd, running, wait_for
-from tests.e2e.prying import JWT_KEY, MARK, SECRET, VALID, Prying, as_json, fill, leaks, signed_tokens, simple_tokens
-from tests.e2e.robustness.test_bad_input import (
+from tests.e2e.robustness.verdicts import (
     NEW_ROUTES,
     PATIENT_ENDS,
     STREAM_ENDS,
@@ -35,7 +34,19 @@ from tests.e2e.robustness.test_bad_input import (
     comparable_page,
     pages_agree,
 )
-from tests.samples import sampled
+from tests.e2e.secret_leaks import (
+    JWT_KEY,
+    MARK,
+    SECRET,
+    VALID,
+    Prying,
+    as_json,
+    fill,
+    leaks,
+    signed_tokens,
+    simple_tokens,
+)
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 

@@ -1,4 +1,4 @@
-"""The table of tests/certificates.py next to the real etcd: it accepts and rejects the same clients."""
+"""The table of tests/support/certificates.py next to the real etcd: it accepts and rejects the same clients."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.certificates import ROWS, is_accepted, make, showing
 from tests.e2e import releases
 from tests.e2e.harness import Server, reserve_port, running
-from tests.pki import Authority
+from tests.support.certificates import ROWS, is_accepted, make, showing
+from tests.support.pki import Authority
 
 if TYPE_CHECKING:
     from pathlib import Path

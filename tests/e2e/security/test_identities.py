@@ -11,7 +11,7 @@ import pytest
 
 from tests.e2e.grpc_proxies import GrpcProxy, actcd_proxy, etcd_proxy
 from tests.e2e.harness import ROOT, Program, Server, actcd, wait_for
-from tests.e2e.security.test_tls import Site, wait_until_up
+from tests.e2e.security.tls_site import Site, wait_until_up
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

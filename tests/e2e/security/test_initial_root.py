@@ -12,7 +12,7 @@ from tests.e2e.cluster import Cluster
 from tests.e2e.forked import run_command
 from tests.e2e.harness import STOP_TIMEOUT_S, Server, actcd, real_etcd, wait_for
 from tests.e2e.seats import PATIENCE_S, Seats
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 

@@ -8,8 +8,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from tests.certificates import ENCIPHERMENT, Row, Spec, make
 from tests.e2e.harness import ACTCD, ROOT, Server, actcd, etcd_tool, reserve_port, run_etcdctl, running
+from tests.support.certificates import ENCIPHERMENT, Row, Spec, make
 
 pytestmark = pytest.mark.e2e
 

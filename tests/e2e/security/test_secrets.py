@@ -9,9 +9,9 @@ import pytest
 from actcd import Client
 from actcd.cli.client import program
 from actcd.config.schema import DECLARED
-from tests.e2e.archive.test_extension import history
+from tests.e2e.archive.history import history
 from tests.e2e.harness import START_TIMEOUT_S, Server, actcd, reserve_port, wait_for
-from tests.samples import sampled
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
 

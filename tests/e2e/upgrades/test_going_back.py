@@ -6,7 +6,7 @@ import pytest
 
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.commands.test_tools import run_tool
+from tests.e2e.commands.tool_runs import run_tool
 from tests.e2e.harness import Program, Server, actcd, real_etcd, running, wait_for
 from tests.e2e.releases import RELEASES, etcd
 

@@ -18,7 +18,7 @@ from actcd.storage.bbolt.load import import_into
 from tests.e2e import layouts
 from tests.e2e.client import connect
 from tests.e2e.harness import Server, actcd, running
-from tests.usage_model import counted
+from tests.support.usage_model import counted
 
 pytestmark = pytest.mark.e2e
 

@@ -18,9 +18,9 @@ import pytest
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.cluster import Cluster, MemberProcess, Writer, expect_all, make_leader, members_of, put_many
-from tests.e2e.commands.test_tools import run_tool
+from tests.e2e.commands.tool_runs import run_tool
 from tests.e2e.harness import Program, Server, actcd, real_etcd, run_etcdctl, running, wait_for
-from tests.e2e.recovery.test_snapshots import fill, restored, saved, state
+from tests.e2e.recovery.snapshots import fill, restored, saved, state
 from tests.e2e.releases import RELEASES, etcd, tool
 
 pytestmark = [pytest.mark.e2e, pytest.mark.reference]

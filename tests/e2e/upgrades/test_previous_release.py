@@ -12,7 +12,7 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
 from actcd.proto.rpc_pb2 import PutRequest
 from tests.e2e import layouts
-from tests.e2e.archive.test_restore import restore
+from tests.e2e.archive.restores import restore
 from tests.e2e.client import connect
 from tests.e2e.cluster import Cluster, Writer, expect_all
 from tests.e2e.harness import actcd, running, wait_for

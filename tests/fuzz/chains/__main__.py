@@ -19,7 +19,7 @@ import structlog
 from actcd.net.tls.context import ClientTls, ServerTls, TlsConfigurationError, TlsFiles
 from tests.fuzz.chains.generator import Generator, straight
 from tests.fuzz.chains.known import ACCEPTED, REFUSED
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 VERSIONS = (ssl.TLSVersion.TLSv1_3, ssl.TLSVersion.TLSv1_2)
 TIMEOUT_S = 60

@@ -5,9 +5,9 @@ from dataclasses import replace
 import pytest
 
 from actcd.core.apply.overload import Hold, Overload
-from tests.samples import sampled
 from tests.sim.overload.mixes import Mix, Writer, with_trouble
 from tests.sim.overload.run import Run, aftermath_of, harm_of, run, writes_of
+from tests.support.samples import sampled
 
 FAST = 0.002
 PUTS = {"cost_s": 0.0005, "timeout_s": 5.0, "size_bytes": 4000, "lasts_s": 8.0}

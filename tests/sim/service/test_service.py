@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from tests.samples import sampled
 from tests.sim.schedule import Trace
 from tests.sim.service.illnesses import ILLNESSES
 from tests.sim.service.plants import PLANTS
 from tests.sim.service.run import run
+from tests.support.samples import sampled
 
 pytestmark = pytest.mark.long
 

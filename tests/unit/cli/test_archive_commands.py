@@ -20,8 +20,8 @@ from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.storage.leveldb import open_leveldb
-from tests.archives import Source, time_of
-from tests.linux import needs_linux
+from tests.support.archives import Source, time_of
+from tests.support.linux import needs_linux
 
 if TYPE_CHECKING:
     from pathlib import Path

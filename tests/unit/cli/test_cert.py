@@ -16,7 +16,7 @@ from actcd.cli.cert import authority
 from actcd.cli.tools.programs import TOOLS, run
 from actcd.daemon.tls.x509 import validity_of
 from tests.e2e.harness import ROOT
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 SHIPPED = (ROOT / "deploy/systemd/actcd.yaml").read_text().replace("/etc/actcd/", "installed/")
 A, ROOTS = Path("certs/a.example.org/member.pem"), Path("certs/users/root.pem")

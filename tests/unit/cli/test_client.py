@@ -20,7 +20,7 @@ from actcd.cli.names import ALSO_OF_MEMBERS, GLOBAL_FLAGS, GLOBAL_SWITCHES, MODU
 from actcd.cli.tools.commands import BadArguments, HelpWanted, Invocation, read
 from actcd.config.flags import FLAG_NAMES
 from actcd.proto.rpc_pb2 import Compare, PutRequest, RequestOp
-from tests.unit.cli.test_tools import walk
+from tests.unit.cli.command_tree import walk
 
 COMMANDS = commands()
 

@@ -12,7 +12,7 @@ from actcd.core.seats.backup import archive_states
 from actcd.core.seats.failing_extensions import FailingExtension
 from actcd.core.seats.report import LogPosition, decode_answer, encode_report
 from actcd.core.seats.status import status
-from tests.unit.core.seats.test_steps import SILENT, Scene
+from tests.unit.core.seats.scene import SILENT, Scene
 
 
 def shown_with(**fields):

@@ -18,8 +18,8 @@ from actcd.proto.auth_pb2 import User
 from actcd.proto.rpc_pb2 import TxnRequest
 from actcd.services.gateway.handler import decoded
 from actcd.services.gateway.json_values import JsonFault
-from tests.entries import Log
 from tests.fuzz.mutations import nested
+from tests.support.entries import Log
 
 HOSTILE = '\x1b[2J\n\x9b\N{RIGHT-TO-LEFT OVERRIDE}"ann'
 

@@ -40,9 +40,9 @@ from actcd.proto.rpc_pb2 import AuthUserAddRequest, PutRequest
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.codec import Metadata
 from actcd.wal.log import WriteAheadLog
+from tests.unit.cli.command_tree import walk
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
     from pathlib import Path
 
 TEXT = text_option("text", "a text", "nothing")
@@ -119,13 +119,6 @@ def test_invalid_arguments_are_rejected(arguments: list[str], text: str) -> None
     with pytest.raises(BadArguments) as refused:
         read(TOOL, arguments)
     assert text in str(refused.value)
-
-
-def walk(command: Command, path: str) -> Iterator[tuple[Command, list[str]]]:
-    """Return *command* and all its subcommands, each with its full name."""
-    yield command, path.split()
-    for each in command.commands:
-        yield from walk(each, f"{path} {each.name}")
 
 
 def test_every_tool_is_known_by_its_name() -> None:

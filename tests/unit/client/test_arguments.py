@@ -7,8 +7,8 @@ import pytest
 from actcd.client import Client, Key, Put
 from actcd.client.cursor import Cursor, Watched
 from actcd.client.tls import TlsFiles, make_context
-from tests.pki import Authority
-from tests.unit.client.test_decisions import response
+from tests.support.pki import Authority
+from tests.unit.client.responses import response
 
 
 @pytest.mark.parametrize(

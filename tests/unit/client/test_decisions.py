@@ -19,7 +19,7 @@ from actcd.client.errors import (
 from actcd.client.items import encode, events_of, interval, name_of
 from actcd.client.lease_clock import LeaseClock, Renewal, Unanswered
 from actcd.client.outcome import Outcome
-from actcd.proto import kv_pb2, rpc_pb2
+from tests.unit.client.responses import response
 
 
 @pytest.mark.parametrize(
@@ -135,14 +135,6 @@ def test_a_port_without_the_kv_service_is_named():
 
 def test_pauses_have_a_limit_however_long_an_outage_is():
     assert [pause_after(count) for count in (0, 1, 100_000)] == [0.05, 0.1, 1.0]
-
-
-def response(revision: int, *changed: int, **fields: object) -> rpc_pb2.WatchResponse:
-    """Return a response at *revision* with an event for each revision of *changed*."""
-    made = rpc_pb2.WatchResponse(**fields)  # type: ignore[arg-type]
-    made.header.revision = revision
-    made.events.extend(kv_pb2.Event(kv=kv_pb2.KeyValue(key=b"a", mod_revision=each)) for each in changed)
-    return made
 
 
 def events(*revisions):

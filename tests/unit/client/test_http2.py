@@ -9,15 +9,7 @@ from actcd.client import http2
 from actcd.client.http2 import LIMITS, Call, Connection
 from actcd.client.outcome import RESOURCE_EXHAUSTED, MismatchError, Outcome, WireError
 from actcd.net.http2 import frames
-
-
-def greeted(**settings: int) -> Connection:
-    """A connection whose server has greeted."""
-    connection = Connection()
-    values = {getattr(frames, f"SETTINGS_{name.upper()}"): value for name, value in settings.items()}
-    connection.receive(frames.settings_frame(values))
-    connection.take_output()
-    return connection
+from tests.unit.client.server_frames import data, greeted, message
 
 
 def headers(call: Call, *fields: tuple[str, str], last: bool = False) -> bytes:
@@ -26,16 +18,6 @@ def headers(call: Call, *fields: tuple[str, str], last: bool = False) -> bytes:
     encoder.header_table_size = 0
     block = encoder.encode(fields)
     return frames.header_frames(frames.END_STREAM if last else 0, call.id, block)
-
-
-def data(call: Call, payload: bytes) -> bytes:
-    """A DATA frame."""
-    return frames.frame(frames.DATA, 0, call.id, payload)
-
-
-def message(text: bytes, compressed: int = 0) -> bytes:
-    """A gRPC message."""
-    return bytes((compressed,)) + len(text).to_bytes(4, "big") + text
 
 
 def test_messages_are_assembled_from_any_pieces() -> None:

@@ -7,8 +7,8 @@ from actcd.client.cursor import Cursor, Watched
 from actcd.client.outcome import WireError
 from actcd.client.watch_router import BUFFER_BYTES_MAX, RESUME, Watcher, WatchRouter, orders_progress
 from actcd.proto import rpc_pb2 as rpc
-from tests.unit.client.test_decisions import response
-from tests.unit.client.test_http2 import data, greeted, message
+from tests.unit.client.responses import response
+from tests.unit.client.server_frames import data, greeted, message
 
 
 class Stream:

@@ -26,7 +26,7 @@ from actcd.cli.tools.programs import program
 from actcd.config.load import SystemInfo
 from actcd.config.schema import DECLARED
 from actcd.daemon.process.system import THIS_MACHINE, resolve
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 if TYPE_CHECKING:
     from pathlib import Path

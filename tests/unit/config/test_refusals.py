@@ -4,22 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from actcd.config.errors import ConfigError
 from actcd.config.flags import read_flags
-from actcd.config.load import SystemInfo, load
+from actcd.config.load import load
 from actcd.config.validation import validate_bootstrap
+from tests.unit.config.refusals import MACHINE, refusal_of
 
-MACHINE = SystemInfo(read_text=lambda _path: "", default_host=lambda: None)
 ADVERTISE = "--advertise-client-urls=http://localhost:2379"
-
-
-def refusal_of(*arguments: str) -> list[str]:
-    """Return the errors for *arguments*, none if they are valid."""
-    try:
-        load(read_flags(arguments), {}, MACHINE)
-    except ConfigError as refused:
-        return [str(fault) for fault in refused.faults]
-    return []
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from actcd.config.errors import ConfigError
 from actcd.config.flags import read_flags
 from actcd.config.load import load, load_file
 from actcd.config.tls import openssl_suites, peers_side
-from tests.unit.config.test_refusals import MACHINE, refusal_of
+from tests.unit.config.refusals import MACHINE, refusal_of
 
 CLIENT = ["--listen-client-urls=https://127.0.0.1:1", "--advertise-client-urls=https://127.0.0.1:1"]
 CERTIFICATE = ["--cert-file=c", "--key-file=k"]

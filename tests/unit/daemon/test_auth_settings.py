@@ -17,7 +17,7 @@ from actcd.core.auth.tokens import TokenAssigned
 from actcd.daemon.wiring.token_provider import new_token_provider
 from actcd.services.tokens.passwords import Passwords
 from actcd.services.tokens.provider import JwtKeyError
-from tests.fakes import FakeClock
+from tests.support.fakes import FakeClock
 
 if TYPE_CHECKING:
     from pathlib import Path

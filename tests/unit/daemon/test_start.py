@@ -11,7 +11,7 @@ import structlog
 
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.daemon.bootstrap.storage import defragment
-from tests.linux import needs_linux
+from tests.support.linux import needs_linux
 
 MEGABYTE = 1 << 20
 

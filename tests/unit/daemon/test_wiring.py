@@ -20,7 +20,7 @@ from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.wiring.cluster import spawn_cluster
 from actcd.daemon.wiring.environment import DiskEnv, Environment, Listeners, Wiring, message_types
 from actcd.daemon.wiring.storage import StorageActors
-from tests.fakes import FakeClock, FakeMailbox
+from tests.support.fakes import FakeClock, FakeMailbox
 
 
 @pytest.mark.parametrize(

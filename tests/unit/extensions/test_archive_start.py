@@ -6,7 +6,7 @@ import structlog
 from actcd.archive.buckets.objects import Folder
 from actcd.extension import Founding, FoundingRefused
 from actcd.extensions.archive_start import guard_founding
-from tests.archives import Source
+from tests.support.archives import Source
 
 
 def refusal(tmp_path, wal_dir, member_count=1):

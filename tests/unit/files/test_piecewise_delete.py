@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from actcd.files.piecewise_delete import PIECE_BYTES, delete_in_pieces
-from tests.linux import needs_linux
+from tests.support.linux import needs_linux
 
 if TYPE_CHECKING:
     from pathlib import Path

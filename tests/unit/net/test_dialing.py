@@ -15,7 +15,7 @@ from actcd.net.http_proxy import Proxies, Proxy, connect_through, proxies_in
 from actcd.net.rafthttp.client import PeerClient, PeerUnreachable
 from actcd.net.tls.context import ClientTls, TlsFiles
 from actcd.proxy.grpcproxy.http_handlers import fetch_page
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 ANSWER = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi"
 ESTABLISHED = b"HTTP/1.1 200 Connection established\r\n\r\n"

@@ -17,7 +17,7 @@ from actcd.net.rafthttp.client import PeerClient, PeerUnreachable
 from actcd.net.rpc import HttpRequest, HttpResponder, Limits, Routes
 from actcd.net.tls.context import ClientTls, ServerTls, TlsFiles
 from actcd.net.tls.handshake import TlsPolicy
-from tests.pki import Authority, Issued, replace
+from tests.support.pki import Authority, Issued, replace
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator

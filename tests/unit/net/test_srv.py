@@ -10,7 +10,7 @@ import dns.resolver
 import pytest
 
 from actcd.net.dns_srv import LookupFailed, Srv, SrvEndpoint, find_clients, lookup_srv, ordered, service_of
-from tests.dns_server import resolver_of, serving
+from tests.support.dns_server import resolver_of, serving
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -12,9 +12,9 @@ from actcd.proto.kv_pb2 import Event, KeyValue
 from actcd.proto.rpc_pb2 import TxnRequest, WatchRequest, WatchResponse
 from actcd.services.errors import status_of
 from actcd.services.routes import client_routes
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall, FakeStream
-from tests.unit.services.test_steps import bid_response
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall, FakeStream
+from tests.unit.services.bids import bid_response
 
 CAMPAIGN = CampaignRequest(name=b"e", lease=7, value=b"v").SerializeToString()
 WON = bid_response(9, first=2).SerializeToString()

@@ -8,8 +8,8 @@ from actcd.proto import rpc_pb2 as pb
 from actcd.services.errors import status_of
 from actcd.services.routes import client_routes
 from actcd.services.rpc.auth import PROPOSED
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall, FakeStream
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall, FakeStream
 
 ROOT_ONLY = [
     "Compact",

@@ -33,8 +33,8 @@ from actcd.services.routes import client_routes
 from actcd.services.rpc.health import Health
 from actcd.services.rpc.maintenance import MaintenanceService
 from actcd.services.rpc.watch import WatchStream
-from tests.fake_node import MEMBER, FakeNode
-from tests.fakes import FakeCall, FakeStream
+from tests.support.fake_node import MEMBER, FakeNode
+from tests.support.fakes import FakeCall, FakeStream
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message

@@ -14,7 +14,6 @@ from actcd.proto.rpc_pb2 import (
     DeleteRangeResponse,
     LeaseGrantResponse,
     RangeResponse,
-    ResponseHeader,
     ResponseOp,
     TxnResponse,
     WatchResponse,
@@ -35,6 +34,7 @@ from actcd.services.concurrency.steps import (
     unmapped,
     watch_error,
 )
+from tests.unit.services.bids import bid_response, header
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -45,19 +45,9 @@ TXN = "/etcdserverpb.KV/Txn"
 GONE = WatchResponse(events=[Event(type=Event.DELETE)])
 
 
-def header(revision: int) -> ResponseHeader:
-    return ResponseHeader(revision=revision)
-
-
 def won(revision: int) -> TxnResponse:
     """Return the response to a transaction whose condition held."""
     return TxnResponse(header=header(revision), succeeded=True)
-
-
-def bid_response(revision: int, first: int) -> TxnResponse:
-    """Return the response to a bid that has written its key.  The oldest key is from the revision *first*."""
-    oldest = ResponseOp(response_range=RangeResponse(kvs=[KeyValue(create_revision=first)]))
-    return TxnResponse(header=header(revision), succeeded=True, responses=[ResponseOp(), oldest])
 
 
 def present(revision: int, value: bytes = b"v", first: int = 0) -> TxnResponse:

@@ -23,7 +23,7 @@ from actcd.storage.received_snapshot import (
     replace_store,
     snapshot_path,
 )
-from tests.memory_filesystem import MemoryFileSystem
+from tests.support.memory_filesystem import MemoryFileSystem
 
 
 def store_with(**keys: str) -> Store:

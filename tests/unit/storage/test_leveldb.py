@@ -13,7 +13,7 @@ from actcd.core.mvcc.store import Store
 from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.schema import LAYOUT_VERSION, StorageError
-from tests.linux import needs_linux
+from tests.support.linux import needs_linux
 
 
 @needs_linux

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from actcd.storage.reserve import ReserveFile
-from tests.memory_filesystem import MemoryFileSystem
+from tests.support.memory_filesystem import MemoryFileSystem
 
 FOLDER = Path("/data/member")
 PATH = FOLDER / "reserve"

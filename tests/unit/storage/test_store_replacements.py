@@ -37,10 +37,10 @@ from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.received_snapshot import SnapshotFile
 from tests.actors.dispatcher import TestDispatcher
-from tests.entries import Log, make_applier
-from tests.fakes import FakeMailbox
-from tests.linux import needs_linux
-from tests.moments import Moments
+from tests.support.crash_points import Moments
+from tests.support.entries import Log, make_applier
+from tests.support.fakes import FakeMailbox
+from tests.support.linux import needs_linux
 
 if TYPE_CHECKING:
     from collections.abc import Callable

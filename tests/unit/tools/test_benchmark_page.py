@@ -7,7 +7,7 @@ from math import inf
 import pytest
 
 from tests.e2e.harness import Program
-from tests.illness import table
+from tests.measured_faults import table
 from tools.bench import page, page_data, page_run, rounds
 from tools.bench.page_data import DOCS, FAULTS, SPEED, Figure, load, record
 

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.suites import TESTS
+from tests.support.suites import TESTS
 
 MAKEFILE = """
 good: ; echo '=== 5 passed, 1 skipped, 9 deselected in 1.00s ==='

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.suites import MARKS
+from tests.support.suites import MARKS
 from tools.release_check import runner
 from tools.release_check.__main__ import ROOT, main
 from tools.release_check.parts import PARTS, Part
@@ -85,7 +85,9 @@ def test_a_failed_part_repeats_its_seeds_and_its_failure_stays_visible(checkout,
     assert "earlier failures on this source: 1" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("replay", ["python -m tests.seeds seats --seed 77", "make nemesis SEED=77 PROGRAMS=etcd-3.7"])
+@pytest.mark.parametrize(
+    "replay", ["python -m tests.sim.seeds seats --seed 77", "make nemesis SEED=77 PROGRAMS=etcd-3.7"]
+)
 def test_a_failed_seed_runs_first_so_that_a_slower_run_reaches_it(checkout, replay):
     (checkout.root / "build/sim-fails").write_text(f"seed 76: ok\nreplay: {replay}\nreplay: make sim SEED=79\n")
     checkout.check("sim")

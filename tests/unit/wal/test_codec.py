@@ -20,7 +20,7 @@ from actcd.core.raft.messages import (
 from actcd.core.types import Index, MemberId, Term
 from actcd.proto import raft_pb2
 from actcd.wal import codec
-from tests.encoders import encode_conf_change_v2, encode_entry
+from tests.support.encoders import encode_conf_change_v2, encode_entry
 
 BIG = (1 << 64) - 1
 

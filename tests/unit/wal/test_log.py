@@ -21,8 +21,8 @@ from actcd.wal.errors import DiskFull, SnapshotNotFound, WalCorrupt, WalFailed
 from actcd.wal.log import WriteAheadLog, exists, valid_snapshots
 from actcd.wal.record import CRC, ENTRY, METADATA, SNAPSHOT, STATE, RecordReader, frame_crc, frame_record
 from actcd.wal.segment import reserve
-from tests.encoders import encode_entry
-from tests.memory_filesystem import MemoryFile, MemoryFileSystem
+from tests.support.encoders import encode_entry
+from tests.support.memory_filesystem import MemoryFile, MemoryFileSystem
 
 if TYPE_CHECKING:
     from actcd.wal.replay import Replay

@@ -22,7 +22,7 @@ from actcd.wal.record import (
     frame_record,
     peek_records,
 )
-from tests.encoders import encode_entry
+from tests.support.encoders import encode_entry
 
 
 def slow_crc32c(data: bytes, crc: int = 0) -> int:

@@ -14,7 +14,7 @@ from actcd.wal.errors import WalFailed
 from actcd.wal.log import WriteAheadLog
 from actcd.wal.recovery import Recovered, recover
 from actcd.wal.snapshots import Snapshotter
-from tests.memory_filesystem import MemoryFileSystem
+from tests.support.memory_filesystem import MemoryFileSystem
 
 WAL = Path("/data/wal")
 SNAP = Path("/data/snap")

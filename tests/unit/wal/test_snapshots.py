@@ -12,7 +12,7 @@ from actcd.core.types import Index, MemberId, Term
 from actcd.files.filesystem import PosixFileSystem
 from actcd.wal.errors import DiskFull, WalFailed
 from actcd.wal.snapshots import Snapshotter
-from tests.memory_filesystem import MemoryFileSystem
+from tests.support.memory_filesystem import MemoryFileSystem
 
 FOLDER = Path("/data/snap")
 

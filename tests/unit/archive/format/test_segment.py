@@ -13,7 +13,7 @@ from actcd.archive.format.segment import Segment
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.core.mvcc.record import encode_key_only, encode_kv
 from actcd.core.wire.varint import varint
-from tests.segments import segment_in
+from tests.support.segments import segment_in
 
 
 def put(revision, key, value=b"v", sub=0):

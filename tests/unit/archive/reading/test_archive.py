@@ -10,7 +10,7 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.errors import ArchiveError
 from actcd.archive.format.catalog import NotCovered
 from actcd.archive.reading.archive import Archive, Point
-from tests.archives import BEGAN_MS, Source, time_of
+from tests.support.archives import BEGAN_MS, Source, time_of
 
 KEYS = [b"a", b"a/1", b"a/2", b"b", b"\xff\n"]
 

@@ -6,7 +6,7 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.errors import Denied
 from actcd.archive.timelines import claims
 from actcd.archive.timelines.writer_lock import RENEW_S, RENEW_S_MAX, STALE_S, Progress
-from tests.unit.archive.timelines.test_upkeep import locks, takes
+from tests.unit.archive.timelines.writer_locks import locks, takes
 
 
 def deny(*_):

@@ -23,9 +23,10 @@ from actcd.archive.timelines.upkeep import (
     merges,
     superseded,
 )
-from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, WriterLock, read_claim
+from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, read_claim
 from actcd.core.mvcc.record import encode_key_only
-from tests.segments import segment_in
+from tests.support.segments import segment_in
+from tests.unit.archive.timelines.writer_locks import locks, takes
 
 
 def changes(first, last, time_ms=0, size_bytes=1000):
@@ -126,14 +127,6 @@ def test_an_unknown_archive_is_not_touched(objects, data):
     with pytest.raises(Refused, match=r"is damaged or not that|use a newer version"):
         ensure_archive(objects, 1, "2026")
     assert objects.get("archive.json") == data
-
-
-def locks(objects, *names):
-    return [WriterLock(objects, 1, name, f"process {number}") for number, name in enumerate(names)]
-
-
-def takes(lock, now_s, archived=0, store=0):
-    return lock.is_free(now_s, archived, store) and lock.take(now_s)
 
 
 def test_another_writer_waits_until_the_lock_is_stale(objects):

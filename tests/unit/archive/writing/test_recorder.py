@@ -12,7 +12,7 @@ from actcd.archive.writing.events import Fragments, read_events, read_puts, rows
 from actcd.archive.writing.recorder import Now, Recorder, SteadyClock
 from actcd.proto.kv_pb2 import Event, KeyValue
 from actcd.proto.rpc_pb2 import WatchResponse
-from tests.segments import segment_in
+from tests.support.segments import segment_in
 
 
 def put(revision, key=b"a", value=b"v", lease=0, created=0):

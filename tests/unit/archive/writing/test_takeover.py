@@ -7,7 +7,7 @@ from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.timelines.identity import Identity
 from actcd.archive.timelines.writer_lock import Progress, WriterLock
 from actcd.archive.writing.takeover import predecessor_in
-from tests.archives import Source
+from tests.support.archives import Source
 
 OWNER = 0xC1
 

@@ -53,7 +53,7 @@ from actcd.proto.rpc_pb2 import (
     TxnResponse,
 )
 from actcd.proto.rpc_pb2 import Member as ClientMember
-from tests.entries import CLUSTER, MEMBER, MINIMUM_TTL_S, Log, make_applier
+from tests.support.entries import CLUSTER, MEMBER, MINIMUM_TTL_S, Log, make_applier
 
 if TYPE_CHECKING:
     from actcd.core.apply.effects import Effects

@@ -29,7 +29,7 @@ from actcd.core.types import Term
 from actcd.proto import auth_pb2
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.raft_internal_pb2 import InternalAuthenticateRequest, InternalRaftRequest, RequestHeader
-from tests.entries import Log, make_applier
+from tests.support.entries import Log, make_applier
 
 if TYPE_CHECKING:
     from actcd.core.apply.applier import Applier

@@ -15,10 +15,10 @@ from actcd.net.rpc import Code
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.services.rpc.kv import KvService
 from tests.e2e.kv_requests import RequestMaker
-from tests.entries import Log, contents, make_applier
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall
 from tests.fuzz.mutations import UNKNOWN_FIELDS, nested
+from tests.support.entries import Log, contents, make_applier
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall
 
 HEADER = b"\xa2\x06\x02\x08\x01"
 OVERFLOW = b"\x80" * 9 + b"\x02"

@@ -9,7 +9,7 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.steps import finish
 from actcd.proto.rpc_pb2 import DeleteRangeResponse
-from tests.large_revisions import make_revisions_large
+from tests.support.large_revisions import make_revisions_large
 
 KEYS = [b"k%03d" % number for number in range(300)]
 LEASE, OUTSIDE = 1, 2

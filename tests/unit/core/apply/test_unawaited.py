@@ -3,7 +3,7 @@
 import pytest
 
 from actcd.core.request_id import RequestIds
-from tests.entries import MEMBER, Log, contents, make_applier
+from tests.support.entries import MEMBER, Log, contents, make_applier
 
 ALL = {"key": b"a", "range_end": b"z"}
 PUT = {"request_put": {"key": b"z", "value": b"new"}}

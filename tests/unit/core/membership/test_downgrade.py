@@ -27,9 +27,9 @@ from actcd.core.wire import tags
 from actcd.proto.membership_pb2 import ClusterVersionSetRequest, DowngradeInfoSetRequest
 from actcd.proto.rpc_pb2 import DowngradeRequest, DowngradeResponse
 from actcd.services.rpc.maintenance import MaintenanceService
-from tests.entries import Log, make_applier
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall
+from tests.support.entries import Log, make_applier
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall
 
 if TYPE_CHECKING:
     from actcd.core.apply.applier import Applier

@@ -28,7 +28,7 @@ from actcd.core.raft.messages import (
 )
 from actcd.core.types import Index, MemberId, Term
 from actcd.wal.codec import decode_change, decode_conf_change, encode_conf_change
-from tests.encoders import encode_conf_change_v2
+from tests.support.encoders import encode_conf_change_v2
 
 ONE, TWO, THREE, FOUR = (MemberId(number) for number in (1, 2, 3, 4))
 

@@ -105,3 +105,11 @@ def make_leader(terms: Sequence[int] = (), **options: Any) -> RaftNode:
 def acknowledge(node: RaftNode, sender: int, index: int | None = None) -> None:
     """Acknowledge the leader's log as *sender*, up to *index* or to its end."""
     node.step(message(MessageType.APPEND_RESPONSE, sender, term=node.term, index=index or node.log.last))
+
+
+def follower(**config):
+    """Return member 1, which follows member 3 in term 1."""
+    node = make_node([1], **config)
+    node.step(message(MessageType.HEARTBEAT, 3, term=1))
+    drain(node)
+    return node

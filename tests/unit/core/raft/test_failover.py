@@ -9,15 +9,7 @@ from actcd.core.raft.leader_absence import Absence, absence_after
 from actcd.core.raft.messages import EntryType, MessageType
 from actcd.core.raft.open_proposals import OpenProposals
 from actcd.core.raft.role import Role, bare_entry
-from tests.unit.core.raft.nodes import acknowledge, drain, entries, make_leader, make_node, message
-
-
-def follower(**config):
-    """Return member 1, which follows member 3 in term 1."""
-    node = make_node([1], **config)
-    node.step(message(MessageType.HEARTBEAT, 3, term=1))
-    drain(node)
-    return node
+from tests.unit.core.raft.nodes import acknowledge, drain, entries, follower, make_leader, message
 
 
 def test_a_leader_that_is_gone_causes_a_poll_without_a_new_term():

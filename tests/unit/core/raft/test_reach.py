@@ -2,7 +2,7 @@
 
 from actcd.core.raft.fitness import COOLDOWN_TIMEOUTS
 from actcd.core.raft.reach import Reach
-from tests.unit.core.raft.test_failover import follower
+from tests.unit.core.raft.nodes import follower
 
 
 def requests(node, dialled, unreached_term=0):

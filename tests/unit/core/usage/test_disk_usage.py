@@ -12,8 +12,8 @@ from actcd.core.usage.stored_versions import stored_versions
 from actcd.proto import rpc_pb2 as pb
 from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
-from tests.entries import Log, make_applier
-from tests.usage_model import counted, random_key, random_txn
+from tests.support.entries import Log, make_applier
+from tests.support.usage_model import counted, random_key, random_txn
 
 
 def count(lists, prefix=b"", depth=3, prefixes_max=1000, keys_max=3):

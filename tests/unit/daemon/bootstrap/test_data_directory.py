@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from actcd.daemon.bootstrap.datadir import Content, DataDirectory, DataDirectoryError, identify, take
-from tests.linux import needs_linux
+from tests.support.linux import needs_linux
 
 ROOT = Path(__file__).resolve().parents[4]
 

@@ -13,7 +13,7 @@ from actcd.daemon.discovery.registry import (
     initial_cluster,
     parsed_size,
 )
-from tests.fake_registry import UNAVAILABLE, Eager, FakeRegistry
+from tests.support.fake_registry import UNAVAILABLE, Eager, FakeRegistry
 
 OWN = "a1=http://a:1,a1=http://a:2"
 

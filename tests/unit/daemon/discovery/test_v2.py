@@ -12,7 +12,7 @@ import pytest
 
 from actcd.daemon.discovery.registry import DiscoveryFailed, Listing, Registration, Unavailable
 from actcd.daemon.discovery.v2 import V2Registry
-from tests.fake_registry import Eager
+from tests.support.fake_registry import Eager
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

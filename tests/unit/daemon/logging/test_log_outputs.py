@@ -20,7 +20,7 @@ from actcd.config.schema import Logging
 from actcd.daemon.logging.journal import JournalStream, entry
 from actcd.daemon.logging.logger import LogStream, make_logger, open_stream
 from actcd.daemon.logging.rotation import RotatingFile, clean_up
-from tests.linux import needs_linux
+from tests.support.linux import needs_linux
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

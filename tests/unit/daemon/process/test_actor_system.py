@@ -16,7 +16,7 @@ from actcd.actors.runtime.worker import WorkerActor
 from actcd.core.errors import Compacted
 from actcd.daemon.process.actor_system import EXIT_CRASHED, ThreadActorSystem
 from actcd.daemon.process.run import StopSignal
-from tests.fakes import FakeMailbox
+from tests.support.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

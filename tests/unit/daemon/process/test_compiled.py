@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from actcd.daemon.process.compiled import PACKAGES, ROOT, library_path
-from tests.tidy.test_layers import EXCEPTIONS, MAY_IMPORT
+from tests.tidy.sources import EXCEPTIONS, MAY_IMPORT
 from tools import compiled, hazard_samples, hazards
 from tools.compiled import build_in_background, build_lock, missing_requirement, sources
 

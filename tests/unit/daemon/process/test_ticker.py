@@ -10,7 +10,7 @@ import pytest
 from actcd.actors.runtime.address import Delivery
 from actcd.daemon.process.system import SystemClock
 from actcd.daemon.process.ticker import Ticker
-from tests.fakes import FakeClock
+from tests.support.fakes import FakeClock
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

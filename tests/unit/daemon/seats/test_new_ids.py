@@ -20,7 +20,7 @@ from actcd.files import replace
 from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.log import WriteAheadLog
-from tests.archives import Source
+from tests.support.archives import Source
 
 
 def restored(tmp_path, *flags):

@@ -9,7 +9,7 @@ from structlog.testing import CapturingLogger
 from actcd.daemon.tls.expiries import expiries
 from actcd.daemon.tls.load import MemberTls
 from actcd.net.tls.context import ClientTls, ServerTls, TlsConfigurationError, TlsFiles
-from tests.pki import Authority, replace
+from tests.support.pki import Authority, replace
 
 SETTINGS = {"cert-file": "server", "peer-cert-file": "peer", "peer-client-cert-file": "outgoing"}
 

@@ -19,8 +19,8 @@ from actcd.net.rafthttp.client import PeerClient, PeerUnreachable, dial
 from actcd.net.rafthttp.headers import Identity
 from actcd.net.rafthttp.transport import RaftTransport, TransportEnv
 from actcd.net.tls.context import ClientTls, TlsFiles
-from tests.linux import needs_linux
-from tests.pki import Authority
+from tests.support.linux import needs_linux
+from tests.support.pki import Authority
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -1,4 +1,4 @@
-"""actcd accepts the certificates that etcd accepts, and no others: the table of tests/certificates.py.
+"""actcd accepts the certificates that etcd accepts, and no others: the table of tests/support/certificates.py.
 
 Each row is a client's certificate at a server and, with the two uses exchanged, a server's certificate at a client.
 """
@@ -14,8 +14,8 @@ import structlog
 
 from actcd.client import tls
 from actcd.net.tls.context import ClientTls, ServerTls, TlsFiles
-from tests.certificates import ANY, CLIENT, FOR_ANY, ROOT, ROWS, SERVER, Made, Row, Spec, make, showing
-from tests.pki import Authority
+from tests.support.certificates import ANY, CLIENT, FOR_ANY, ROOT, ROWS, SERVER, Made, Row, Spec, make, showing
+from tests.support.pki import Authority
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -16,7 +16,7 @@ from actcd.net.tls.certificates import (
     names_host,
 )
 from actcd.net.tls.handshake import addresses_of
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives import serialization
 
 from actcd.net.tls import pem
 from actcd.net.tls.context import ClientTls, ServerTls, TlsConfigurationError, TlsFiles
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 
 @pytest.fixture

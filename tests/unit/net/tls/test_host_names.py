@@ -10,8 +10,8 @@ import pytest
 from actcd.client import tls as client_tls
 from actcd.net.reverse_dns import names_in_hosts, names_of
 from actcd.net.tls.context import TlsFiles, client_context
-from tests.dns_server import resolver_of, serving
-from tests.pki import Authority
+from tests.support.dns_server import resolver_of, serving
+from tests.support.pki import Authority
 
 ROWS = [
     ("peer.test", "peer.test", True),

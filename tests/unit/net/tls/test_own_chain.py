@@ -10,7 +10,7 @@ from actcd.client import tls as client_tls
 from actcd.net.tls.context import ClientTls, TlsFiles
 from actcd.net.tls.decision import certificates_in
 from actcd.net.tls.internals import inspect_messages, openssl
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 
 @pytest.mark.skipif(openssl() is None, reason="this Python hides OpenSSL's functions")

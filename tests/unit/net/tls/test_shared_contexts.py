@@ -11,7 +11,7 @@ from cryptography import x509
 
 from actcd.net.tls.context import ClientTls, ServerTls, TlsFiles, trusting_context
 from actcd.net.tls.pem import Pair
-from tests.pki import Authority, Issued, replace
+from tests.support.pki import Authority, Issued, replace
 
 VERSIONS = [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3]
 
@@ -64,7 +64,7 @@ def test_new_certificates_of_an_authority_do_not_load_the_key_again(tls, authori
 
 @pytest.mark.extended
 def test_a_certificate_that_expires_between_two_handshakes_is_rejected(tls, authority, monkeypatch):
-    monkeypatch.setattr("tests.pki.DAY", timedelta(seconds=5))
+    monkeypatch.setattr("tests.support.pki.DAY", timedelta(seconds=5))
     client = client_of(authority, authority.issue("brief"), VERSIONS[1])
     Connection(tls).shake_hands(client)
     time.sleep(6)

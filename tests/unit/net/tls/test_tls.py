@@ -23,8 +23,8 @@ from actcd.net.tls import handshake as door
 from actcd.net.tls.certificates import client_addresses
 from actcd.net.tls.context import ClientTls, ServerTls, TlsConfigurationError, TlsFiles, trusting_context
 from actcd.net.tls.handshake import NOT_TLS, TlsPolicy
-from tests.linux import needs_linux
-from tests.pki import Authority, Issued, replace
+from tests.support.linux import needs_linux
+from tests.support.pki import Authority, Issued, replace
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -10,7 +10,7 @@ from structlog.testing import CapturingLogger
 
 from actcd.net.tls.context import ReloadingValue, TlsConfigurationError, TlsFiles
 from actcd.proxy.grpcproxy.upstream.credentials import upstream_tls
-from tests.pki import Authority, Issued
+from tests.support.pki import Authority, Issued
 
 if TYPE_CHECKING:
     from pathlib import Path

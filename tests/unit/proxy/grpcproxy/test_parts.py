@@ -34,7 +34,7 @@ from actcd.proxy.grpcproxy.register import decode_endpoint, encode_endpoint
 from actcd.proxy.grpcproxy.streams import OwnStream
 from actcd.proxy.grpcproxy.upstream.actor import address_of
 from actcd.proxy.grpcproxy.upstream.picker import RoundRobinPicker
-from tests.fakes import FakeCall, FakeMailbox, FakeStream
+from tests.support.fakes import FakeCall, FakeMailbox, FakeStream
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -3,7 +3,7 @@
 from actcd.net import supervision
 from actcd.net.rpc import CRASHED
 from actcd.proxy.grpcproxy.streams import SharedStream
-from tests.fakes import FakeMailbox, FakeStream
+from tests.support.fakes import FakeMailbox, FakeStream
 
 
 def test_an_exception_while_sending_ends_only_that_stream(contained):

@@ -16,7 +16,7 @@ from actcd.proto.rpc_pb2 import Member, MemberListResponse
 from actcd.proxy.grpcproxy.settings import Upstream
 from actcd.proxy.grpcproxy.upstream.actor import LEAVING_S, UpstreamActor
 from actcd.proxy.grpcproxy.upstream.credentials import upstream_tls
-from tests.pki import Authority
+from tests.support.pki import Authority
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -21,7 +21,7 @@ from actcd.services.gateway.calls import HTTP_STATUS, LARGE_BYTES
 from actcd.services.gateway.handler import INLINE_BYTES_MAX, MESSAGES_MAX, PATHS
 from actcd.services.http.access_control import HttpOptions, ListenerRole
 from actcd.services.http.client import ClientHttp
-from tests.fake_node import FakeNode
+from tests.support.fake_node import FakeNode
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -18,8 +18,8 @@ from actcd.services.http.metric_families import FAMILIES
 from actcd.services.http.status import StatusHandler
 from actcd.services.interceptors.grpc_metrics import GO_CODES
 from actcd.services.interceptors.grpc_metrics import samples as grpc_samples
-from tests.fake_node import FakeNode
-from tests.unit.services.http.test_pages import FakeResponder
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeResponder
 
 if TYPE_CHECKING:
     from pathlib import Path

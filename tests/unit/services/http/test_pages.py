@@ -16,44 +16,13 @@ from actcd.services.errors import status_of
 from actcd.services.http.requests import InFlight, Waiting
 from actcd.services.http.status import StatusHandler
 from actcd.services.interceptors.slow_requests import SlowRequest
-from tests.fake_node import MEMBER, FakeNode
+from tests.support.fake_node import MEMBER, FakeNode
+from tests.support.fakes import FakeResponder
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
 NOSPACE, CORRUPT, FUTURE = 1, 2, 9
-
-
-class FakeResponder:
-    """An HttpResponder that records its response."""
-
-    def __init__(self) -> None:
-        self.status = 0
-        self.headers: dict[str, str] = {}
-        self.body = b""
-        self.done = False
-        self.unsent_bytes = 0
-
-    def reply(self, status: int, headers: Sequence[tuple[str, str]], body: bytes) -> None:
-        assert not self.done, "answered twice"
-        self.status, self.headers, self.body, self.done = status, dict(headers), body, True
-
-    def start(self, status: int, headers: Sequence[tuple[str, str]]) -> None:
-        raise AssertionError((status, headers))
-
-    def write(self, chunk: bytes) -> None:
-        raise AssertionError(chunk)
-
-    def upgrade(self, *_anything: object) -> None:
-        """Not supported."""
-
-    def end(self) -> None:
-        raise AssertionError
-
-    def follow(
-        self, on_drained: Callable[[], None], on_closed: Callable[[], None], *, allows_eof: bool = False
-    ) -> None:
-        raise AssertionError((on_drained, on_closed))
 
 
 def get(node: FakeNode, path: str, query: str = "", method: str = "GET") -> FakeResponder:

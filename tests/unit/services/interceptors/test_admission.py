@@ -12,8 +12,8 @@ from actcd.core.usage.rates import DELAY_S_MAX
 from actcd.proto import rpc_pb2 as pb
 from actcd.services.interceptors.admission import OVER_RATE, Admission, Entrance
 from actcd.services.routes import client_routes
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall, FakeClock, FakeStream
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall, FakeClock, FakeStream
 
 TEN_A_SECOND = Limit("address", b"192.0.2.0/24", 10, None)
 PUT = pb.PutRequest(key=b"/a/b/c", value=b"v").SerializeToString()

@@ -23,8 +23,8 @@ from actcd.services.interceptors.auth import (
     token_in,
 )
 from actcd.services.routes import client_routes
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall, FakeContext, FakeStream
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall, FakeContext, FakeStream
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

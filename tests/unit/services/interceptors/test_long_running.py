@@ -13,7 +13,7 @@ from actcd.proto.rpc_pb2 import WatchResponse
 from actcd.services.gateway.calls import GatewayStream
 from actcd.services.interceptors.long_running import LONG_RUNNING_METHODS, LongRunningStreams
 from actcd.services.routes import client_routes
-from tests.fake_node import FakeNode
+from tests.support.fake_node import FakeNode
 from tests.unit.net.harness import FrameClient, Recorder, World, data
 
 if TYPE_CHECKING:

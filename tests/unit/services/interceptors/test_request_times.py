@@ -13,7 +13,7 @@ from actcd.net.rpc import Code, Status
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.interceptors.request_duration import RequestDurations
 from actcd.services.pending_write import PendingWrite
-from tests.fakes import FakeCall, FakeClock
+from tests.support.fakes import FakeCall, FakeClock
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message

@@ -8,7 +8,7 @@ from actcd.proto import rpc_pb2 as pb
 from actcd.proto.raft_internal_pb2 import InternalAuthenticateRequest, InternalRaftRequest, RequestHeader
 from actcd.services.interceptors.request_stringer import CHARACTERS_MAX, entry_to_string, request_to_string
 from actcd.services.interceptors.slow_requests import KEPT_MAX, LINES_MAX, PERIOD_S, SlowRequests
-from tests.fakes import FakeCall, FakeClock
+from tests.support.fakes import FakeCall, FakeClock
 
 
 class Of(FakeCall):

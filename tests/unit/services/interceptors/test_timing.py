@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from actcd.net.rpc import OK, Code, Routes, Status
 from actcd.services.interceptors.latency import HandlingTimes
-from tests.fakes import FakeCall, FakeClock, FakeStream
+from tests.support.fakes import FakeCall, FakeClock, FakeStream
 
 if TYPE_CHECKING:
     from actcd.net.rpc import Call, Stream

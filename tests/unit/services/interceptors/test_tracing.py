@@ -10,7 +10,7 @@ from actcd.config.schema import Tracing
 from actcd.daemon.process.tracing import MISSING, NoTracing, start_tracing
 from actcd.net.rpc import OK, Code, Routes, Status
 from actcd.services.interceptors.tracing import tracing_interceptor
-from tests.fakes import FakeCall, FakeStream
+from tests.support.fakes import FakeCall, FakeStream
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence

@@ -19,8 +19,8 @@ from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.services.rpc.auth import PROPOSED, AuthService
 from actcd.services.tokens.passwords import Passwords
 from actcd.services.tokens.provider import NopTokenProvider, StatelessTokenProvider
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message

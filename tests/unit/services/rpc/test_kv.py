@@ -24,8 +24,8 @@ from actcd.proto.rpc_pb2 import (
 )
 from actcd.services.interceptors.request_duration import RequestDurations
 from actcd.services.rpc.kv import KvService
-from tests.fake_node import MEMBER, FakeNode
-from tests.fakes import FakeCall
+from tests.support.fake_node import MEMBER, FakeNode
+from tests.support.fakes import FakeCall
 
 NOT_A_MESSAGE = b"\xff"
 WRITES = {

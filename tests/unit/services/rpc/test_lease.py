@@ -31,8 +31,8 @@ from actcd.services.rpc.lease import (
     LeaseService,
 )
 from actcd.services.server import LeaseTimes
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall, FakeStream
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall, FakeStream
 
 NOT_A_MESSAGE = b"\xff"
 MANY_KEYS = [b"k/%05d" % number for number in range(20 * ROWS_PER_STEP)]

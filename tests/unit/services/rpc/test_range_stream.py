@@ -13,9 +13,9 @@ from actcd.net.rpc import OK, Code, Status
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse, RangeStreamResponse
 from actcd.services.rpc.kv import KvService
 from actcd.services.rpc.range_stream import NO_FILTERS, NO_ORDER, RangeStream
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall, FakeStream
-from tests.large_revisions import make_steps_small
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall, FakeStream
+from tests.support.large_revisions import make_steps_small
 
 PART_BYTES = 60
 FUTURE = FutureRevision.text

@@ -11,8 +11,8 @@ from actcd.proto.reflection_pb2 import ServerReflectionRequest, ServerReflection
 from actcd.services.routes import client_routes
 from actcd.services.rpc.health import Health
 from actcd.services.rpc.reflection import SERVICES, with_reflection
-from tests.fake_node import FakeNode
-from tests.fakes import FakeCall, FakeStream
+from tests.support.fake_node import FakeNode
+from tests.support.fakes import FakeCall, FakeStream
 
 
 def ask(request: ServerReflectionRequest, service: str = SERVICES[0]) -> ServerReflectionResponse:

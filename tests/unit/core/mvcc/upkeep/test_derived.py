@@ -15,7 +15,7 @@ from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
 from actcd.core.mvcc.upkeep.rebuild import rebuild_in_place
 from actcd.core.steps import finish
-from tests.entries import contents
+from tests.support.entries import contents
 
 if TYPE_CHECKING:
     from actcd.core.mvcc.backend import Backend

@@ -12,7 +12,7 @@ from actcd.core.mvcc.watch.hub import DUPLICATE_ID, RANGE_IS_EMPTY, WatchHub
 from actcd.core.mvcc.watch.replay import MESSAGE_BYTES_MAX
 from actcd.core.mvcc.watch.streams import FILTER_NO_DELETE, FILTER_NO_PUT, StreamId, WatchCreate
 from actcd.proto import kv_pb2, rpc_pb2
-from tests.fake_watch_history import FakeHistory, FakeStore, packed, response_of
+from tests.support.fake_watch_history import FakeHistory, FakeStore, packed, response_of
 
 if TYPE_CHECKING:
     from actcd.core.mvcc.watch.hub import Frame

@@ -8,7 +8,7 @@ from actcd.core.mvcc.watch import messages as watch_messages
 from actcd.core.mvcc.watch.event import Event, EventType
 from actcd.core.mvcc.watch.frames import Frame, fragments, join_events
 from actcd.proto import kv_pb2, rpc_pb2
-from tests.fake_watch_history import put_kv, response_of
+from tests.support.fake_watch_history import put_kv, response_of
 
 HEADER = b"\x0a\x04\x08\x05\x18\x07"  # cluster_id 5, revision 7
 PUT = Event(EventType.PUT, b"k", put_kv(b"k", b"v" * 300, create=3, mod=7, version=2), b"")

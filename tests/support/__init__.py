@@ -1,0 +1,1 @@
+"""Fakes, models and plugins that several folders of tests share."""

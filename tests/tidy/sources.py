@@ -1,0 +1,91 @@
+"""The repository's modules, and the imports that each layer may have."""
+
+from __future__ import annotations
+
+import ast
+import gc
+from functools import cache
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+MAY_IMPORT = {
+    "archive": {"actors", "client", "config", "core", "files", "net", "proto", "storage"},
+    "client": {"core", "files", "net", "proto"},
+    "core": set(),
+    "files": set(),
+    "proto": set(),
+    "config": {"core"},
+    "wal": {"core", "files", "proto"},
+    "storage": {"core", "files"},
+    "net": set(),
+    "services": {"core", "net", "proto"},
+    "actors": {"core", "files", "net", "proto", "services", "storage", "wal"},
+    "proxy": {"actors", "client", "config", "core", "net", "proto", "services"},
+    "daemon": {"actors", "client", "config", "core", "files", "net", "proto", "services", "storage", "wal"},
+    "cli": {
+        "actors",
+        "archive",
+        "client",
+        "config",
+        "core",
+        "daemon",
+        "files",
+        "net",
+        "proto",
+        "proxy",
+        "services",
+        "storage",
+        "wal",
+    },
+    "extensions": {"actors", "archive", "client", "core", "files", "net", "proto", "services", "storage"},
+    "testing": {
+        "actors",
+        "cli",
+        "client",
+        "config",
+        "core",
+        "daemon",
+        "files",
+        "net",
+        "proto",
+        "proxy",
+        "services",
+        "wal",
+    },
+}
+"""Permitted imports between layers. An import in the other direction would tie a decision to a thread or a socket."""
+EXCEPTIONS = {
+    ("actors/extensions", "client"): "extensions use their member through the ordinary client",
+    ("core/apply", "proto"): "applying turns entries, which are protobuf messages, into commands",
+    ("extensions/schema_source.py", "config"): "a schema has the same slips in its own file as in the configuration",
+    ("net/rafthttp", "core"): "its streams carry raft's messages, which are the core's types",
+    ("net/rafthttp", "proto"): "on the wire these are raftpb",
+    ("daemon/__main__.py", "cli"): "installed programs begin there",
+    ("cli/tools", "testing"): "`actcd dev` serves the clusters of test suites, and nothing else here knows of them",
+}
+
+
+@cache
+def parsed(path: Path) -> ast.Module:
+    """Return the syntax tree of the module at *path*. Garbage collections would visit its nodes again and again."""
+    gc.disable()
+    try:
+        return ast.parse(path.read_text())
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+def _running(node: ast.AST) -> list[ast.AST]:
+    """Return all nodes below *node* except those under ``if TYPE_CHECKING``."""
+    nodes: list[ast.AST] = []
+    for child in ast.iter_child_nodes(node):
+        if isinstance(child, ast.If) and isinstance(child.test, ast.Name) and child.test.id == "TYPE_CHECKING":
+            continue
+        nodes += [child, *_running(child)]
+    return nodes
+
+
+def modules(layer: str) -> list[Path]:
+    """Return the modules of *layer* that are not generated."""
+    return [path for path in sorted((ROOT / layer).rglob("*.py")) if "_pb2" not in path.name]

@@ -1,0 +1,18 @@
+"""Loads a configuration that has to be refused."""
+
+from __future__ import annotations
+
+from actcd.config.errors import ConfigError
+from actcd.config.flags import read_flags
+from actcd.config.load import SystemInfo, load
+
+MACHINE = SystemInfo(read_text=lambda _path: "", default_host=lambda: None)
+
+
+def refusal_of(*arguments: str) -> list[str]:
+    """Return the errors for *arguments*, none if they are valid."""
+    try:
+        load(read_flags(arguments), {}, MACHINE)
+    except ConfigError as refused:
+        return [str(fault) for fault in refused.faults]
+    return []
