@@ -20,6 +20,7 @@ FIGURES: Final = {
     "capacity": "/s",
     "answered in time at three times the capacity": "/s",
     "failed attempts of writes from 2 s after it": "calls",
+    "failed attempts of writes from 5 s after it": "calls",
     "failures of light clients, lost locks and elections": "calls",
 }
 
@@ -39,7 +40,8 @@ def _row(name: str, members_count: int) -> Row:
             counts = with_go([each.endpoint for each in cluster.members], Load("KV/Txn", TXN_OF_100, 0, 48, "overload"))
             harm = _term(cluster) - term
         harm += sum(count for text, count in counts.items() if " connection: " in text and not text.endswith(": ok"))
-        figures = counts["capacity"], counts["capacity"] * counts["share"], counts["failed later"], harm
+        capacity = counts["capacity"]
+        figures = capacity, capacity * counts["share"], counts["failed later"], counts["failed last"], harm
         return dict(zip(units, figures, strict=True))
 
     return Row(name, units, measure)

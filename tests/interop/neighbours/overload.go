@@ -35,15 +35,17 @@ func (j job) overload(client *etcd.Client) {
 	capacity := counts["heavy: ok"] / time.Since(began).Seconds()
 	mutex.Unlock()
 	var writers sync.WaitGroup
-	var answered, failed, failedLater atomic.Int64
+	var answered, failed, failedLater, failedLast atomic.Int64
 	began = time.Now()
 	j.offer(client, 3*capacity, 18, 1, &writers, &answered, &failed)
 	j.offer(client, 3*capacity, 2, 3, &writers, &answered, &failed)
 	share := float64(answered.Load()) / time.Since(began).Seconds() / capacity
 	j.offer(client, 0.45*capacity, 2, 3, &writers, &answered, &failed)
-	j.offer(client, 0.45*capacity, 4, 3, &writers, &answered, &failedLater)
+	j.offer(client, 0.45*capacity, 3, 3, &writers, &answered, &failedLater)
+	j.offer(client, 0.45*capacity, 2, 3, &writers, &answered, &failedLast)
 	writers.Wait()
 	mutex.Lock()
 	defer mutex.Unlock()
-	counts["capacity"], counts["share"], counts["failed later"] = capacity, share, float64(failedLater.Load())
+	counts["capacity"], counts["share"], counts["failed later"] = capacity, share, float64(failedLater.Load()+failedLast.Load())
+	counts["failed last"] = float64(failedLast.Load())
 }
