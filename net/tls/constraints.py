@@ -59,8 +59,9 @@ def _domain_of(name: x509.GeneralName) -> str:
         return mailbox_in(name.value)[1]
     domain: str = name.value
     if isinstance(name, x509.UniformResourceIdentifier):
-        domain = host_in(name.value)
-        if not domain or ":" in domain or "]" in domain or address_in(domain) is not None:
+        place = host_in(name.value)
+        domain, colon, port = place.partition(":")
+        if not place or ":" in port or (colon and "]" in place) or address_in(domain) is not None:
             raise ValueError(f"URI {name.value!r} has no host name that can be compared")
     if not is_domain(domain):
         raise ValueError(f"cannot parse dnsName {domain!r}")

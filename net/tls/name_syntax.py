@@ -41,7 +41,7 @@ def mailbox_in(text: str) -> tuple[str, str]:
 
 
 def host_in(uri: str) -> str:
-    """Return the host of a URI, with the brackets of IPv6; empty if it has none.  Raises ValueError.
+    """Return the host of a URI with its port; empty if it has none.  Raises ValueError.
 
     Python's urlsplit accepts URIs that Go rejects, and its rules differ between releases.
     """
@@ -56,10 +56,11 @@ def host_in(uri: str) -> str:
     found = _AUTHORITY.fullmatch(authority)
     if not found or not is_domain(found["place"]) or _BAD_ESCAPE.search(authority + path) or ":" in path.split("/")[0]:
         raise malformed
-    if found["address"]:
-        return f"[{ipaddress.IPv6Address(found['address'])}]"
     place = found["place"].replace("%25", "%")
+    if found["address"]:
+        ipaddress.IPv6Address(found["address"])
+        return place
     host, _, port = place.rpartition(":") if ":" in place else (place, "", "")
     if (port and not port.isdigit()) or (":" in host and scheme.lower() in {"http", "https"}):
         raise malformed
-    return host
+    return place

@@ -27,7 +27,7 @@ class Case(NamedTuple):
     is_malformed: bool = False
     """Whether actcd may reject the chain although Go accepts it."""
     is_intricate: bool = False
-    """Whether it has name constraints, or several candidates for an issuer. OpenSSL has its own rules for both."""
+    """Whether it has name constraints, or certificates beside its path. OpenSSL has its own rules for both."""
 
 
 def plain(position):
@@ -153,7 +153,7 @@ class Generator:
         how = random.choice(("shuffle", "omit", "repeat", "trust", "twin", "namesake", "cross-sign", "loop"))
         at = random.randrange(len(drafts))
         self.story.append(f"{how} {at}")
-        self.is_intricate |= how in {"twin", "namesake", "cross-sign", "loop"}
+        self.is_intricate |= how in {"trust", "twin", "namesake", "cross-sign", "loop"}
         twin = drafts[at] | {"serial": integer(2)}
         if how == "shuffle":
             shown[1:] = random.sample(shown[1:], len(shown) - 1)

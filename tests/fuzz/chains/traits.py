@@ -90,7 +90,6 @@ TRAITS = {
     "no basic constraints": {BASIC: b""},
     **{f"path length {length}": basic(TRUE, integer(length)) for length in (-1, 0, 1, 2, 2**31, 2**63)},
     "version 1": {"version": b"", "has_extensions": False},
-    "version 1 with extensions": {"version": b""},
     "version 4": {"version": element(0xA0, integer(3))},
     **{f"serial {serial}": {"serial": integer(serial)} for serial in (0, -5, 2**170)},
     "padded serial": {"serial": element(2, b"\0\1")},
@@ -158,6 +157,7 @@ TRAITS = {
 
 MALFORMED = {
     "signature with null parameters": {"parameters": NULL},
+    "version 1 with extensions": {"version": b""},
     "version 2": {"version": element(0xA0, integer(1)), "has_extensions": False},
     "time without seconds": {"since": element(0x17, b"0001010000Z")},
     "time with a zone": {"since": element(0x17, b"000101000000+0100")},
