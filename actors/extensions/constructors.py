@@ -44,10 +44,10 @@ def read_constructor(make: type[ExtensionActor], given: Mapping[str, object]) ->
 
 def _takes_node(make: type[ExtensionActor], first: Parameter, second: Parameter) -> bool:
     """Whether two parameters are for the dispatcher and the NodeApi: they are named so, or are passed on."""
-    if "dispatcher" in str(first).lower() or second.kind is second.VAR_POSITIONAL:
+    if re.search(r"(?i)dispatcher\b", str(first)) or second.kind is second.VAR_POSITIONAL:
         return True
     try:
-        source = inspect.getsource(make.__init__)
+        source = re.sub(r"#.*", "", inspect.getsource(make.__init__))
     except (OSError, TypeError):
         return True
     if not re.search(rf"\.__init__\(\s*(self,\s*)?{first.name},\s*{second.name}\b", source):

@@ -25,14 +25,28 @@ class PassesOn(ExtensionActor):
         super().__init__(d, n)
 
 
-@pytest.mark.parametrize("make", [Mailer, SpecialMailer])
+class PassesOnWithComments(ExtensionActor):
+    def __init__(self, d, n):
+        super().__init__(
+            d,  # of its thread
+            n,
+        )
+
+
+class Courier(ExtensionActor):
+    def __init__(self, dispatcher_host, port):
+        super().__init__()
+
+
+@pytest.mark.parametrize("make", [Mailer, SpecialMailer, Courier])
 def test_two_missing_options_are_not_taken_for_the_dispatcher_and_the_node(make):
     with pytest.raises(OptionsError, match="host"):
         read_constructor(make, {})
 
 
-def test_the_dispatcher_and_the_node_may_have_any_names():
-    assert read_constructor(PassesOn, {})[1] is PassesOn
+@pytest.mark.parametrize("make", [PassesOn, PassesOnWithComments])
+def test_the_dispatcher_and_the_node_may_have_any_names(make):
+    assert read_constructor(make, {})[1] is make
 
 
 def test_a_copy_of_options_shares_no_collection():
