@@ -230,7 +230,7 @@ fuzz-wire: $(VENV)/dev.stamp ## EXAMPLES random inputs for HTTP/2, HTTP/1.1 and 
 ## Measuring
 
 # Takes two minutes, without servers or simulations. TESTS=tests/unit/wal measures other tests.
-TESTS ?= $(addprefix tests/,unit/core unit/wal unit/storage unit/net/tls contracts scenarios fuzz properties/test_wal_*.py properties/test_write_scheduler.py)
+TESTS ?= $(addprefix tests/,unit/core unit/wal unit/storage unit/net/tls contracts raft_scripts fuzz properties/test_wal_*.py properties/test_write_scheduler.py)
 coverage: $(VENV)/dev.stamp ## the branches of core/, wal/, storage/ and net/tls/ that their tests do not reach
 	ACTCD_PURE=1 $(BIN)/coverage run --branch --source=core,wal,storage,net/tls -m pytest -q --suite=fast $(TESTS)
 	$(BIN)/coverage report --show-missing --skip-covered
