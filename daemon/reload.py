@@ -120,7 +120,8 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
             self._poll(is_asked=is_asked)
         except Exception as error:  # noqa: BLE001 - the member needs no result of the check, and could not start again
             self._handled = self._seen
-            self._refuse(without_secrets(f"its check has failed: {error!r}"), is_asked=is_asked, exc_info=error)
+            reason = f"its check has failed: {type(error).__name__}: {error}"  # its repr may contain a whole file
+            self._refuse(without_secrets(reason), is_asked=is_asked, exc_info=error)
         if not is_asked:
             self.setup()
 
