@@ -160,6 +160,11 @@ class Http1Connection(SharedBufferProtocol):
         """
         return self._transport.get_write_buffer_size() + sum(map(len, self._out)) if self._paused else 0
 
+    @property
+    def is_request_open(self) -> bool:
+        """Whether the request in flight has not ended.  A response that ends before it is the connection's last."""
+        return self._parser.in_body
+
     def send(self, piece: bytes) -> None:
         """Append a piece of the response to the output, which is written at the end of this turn of the event loop."""
         self._out.append(piece)
@@ -173,7 +178,8 @@ class Http1Connection(SharedBufferProtocol):
         The next one is handled at the end of this turn; without *keep_alive* close instead.
         """
         self._response = None
-        if keep_alive and not self._draining:
+        self._close_body()
+        if keep_alive and not (self._draining or self.is_request_open):
             self._await("next", IDLE_TIMEOUT_S)
             self._server.handle_later(self)
         else:
@@ -220,7 +226,6 @@ class Http1Connection(SharedBufferProtocol):
             self.send(_CONTINUE)
         head = self._parser.next_head() if self._parser.in_chunks else None
         if head is not None and head.path in self._server.limits.http_stream_paths:
-            head.keep_alive = False  # the response may end before the request
             body = self._open_body = OpenBody(self._server.limits.http_body_bytes_max, self._read_on)
             self._deliver(head)
             self._read_open_body(body)
@@ -234,7 +239,7 @@ class Http1Connection(SharedBufferProtocol):
             self._server.call_at_turn_end(self.abort, partial(self._server.handle_later, self))
 
     def _read_open_body(self, body: OpenBody) -> None:
-        if self._response is None or not body.is_wanted:
+        if self._response is None or body.is_complete or not body.is_wanted:
             return
         try:
             piece, is_last = self._parser.next_piece()
@@ -325,10 +330,14 @@ class Http1Connection(SharedBufferProtocol):
             self._bucket.pop(self, None)
         self._bucket = self._server.deadlines.add(self, self._server.now() + seconds)
 
-    def _end(self) -> None:
-        self._closing = True
+    def _close_body(self) -> None:
         if self._open_body is not None:
             self._open_body.close()
+            self._open_body = None
+
+    def _end(self) -> None:
+        self._closing = True
+        self._close_body()
         if self._bucket is not None:
             self._bucket.pop(self, None)
             self._bucket = None

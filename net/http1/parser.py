@@ -125,13 +125,16 @@ class RequestParser:
     def next_piece(self) -> tuple[bytes, bool]:
         """Remove what has arrived of such a body, and return it with whether that is all.  Raises HttpFaultError.
 
-        The body may be endless from now on, and no further request is parsed.
+        The body may be endless from now on.
         """
         assert self._chunks is not None, "not in a chunked body"
         self._chunks.allow_any_length()
         is_last = self._read_chunks()
         piece = bytes(self._body)
         self._body.clear()
+        if is_last:
+            self._head = None
+            self._chunks = None
         return piece, is_last
 
     def _read_head(self) -> None:

@@ -82,6 +82,8 @@ class Http1Response:
     def reply(self, status: int, headers: Sequence[tuple[str, str]], body: bytes) -> None:
         if self.done or self._started:
             return
+        if self._connection.is_request_open:
+            self._head.keep_alive = False
         bare = status in _WITHOUT_BODY
         length = () if bare else (("content-length", str(len(body))),)
         self._connection.send(encode_head(status, [*headers, *length, *self._connection_header()], self._head.version))

@@ -486,6 +486,25 @@ def test_an_open_body_is_endless_and_read_only_while_its_service_waits():
     assert body.is_complete
 
 
+@pytest.mark.parametrize("is_streamed", [False, True])
+@pytest.mark.parametrize("has_ended", [False, True])
+def test_a_connection_is_reused_if_an_open_body_ends_before_its_response(has_ended, is_streamed):
+    browser = Browser()
+    browser.ask(b"POST /hold HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n")
+    browser.requests[0].open_body.wait(lambda: None)
+    if is_streamed:
+        browser.held[0].start(200, [])
+    answer = browser.ask(b"0\r\n\r\n" if has_ended else b"ff\r\n")
+    if is_streamed:
+        browser.held[0].end()
+    else:
+        browser.held[0].reply(400, [], b"")
+    answer += browser.ask(GET)
+    assert (b"Connection: close" in answer) == (not has_ended and not is_streamed)
+    assert [each.open_body for each in browser.requests[1:]] == ([None] if has_ended else [])
+    assert browser.transport.sent_eof != has_ended
+
+
 def test_a_lost_connection_is_not_handed_over():
     """Its new protocol would never be notified of the loss."""
     browser, offered = Browser(), []
