@@ -282,7 +282,8 @@ class Gateway:
             return
         metadata, tally = metadata_in(request.headers), self._tallies.find(route.method)
         stream = self._stream(route, metadata, request, timeout_s, tally, responder)
-        messages = OpenRequest(request.open_body, stream, responder, partial(self.decode, route, request, responder))
+        decode = partial(self.decode, route, request, responder)
+        messages = OpenRequest(request.open_body, stream, responder, decode, self._node.call_later)
         stream.on_delivered = messages.go_on
         stream.open(self._streams[route.method], (), live=True)
 

@@ -19,6 +19,11 @@ if TYPE_CHECKING:
     Outcome = list[bytes] | JsonFault
     Decode = Callable[[bytes, Callable[[Outcome], None], Callable[[Status], None]], None]
     """Parses a text, and calls one of the two functions, now or later."""
+    Later = Callable[[float, Callable[[], None]], object]
+
+TURN_BYTES: Final = 16 * 1024
+COUNTED_BYTES_MIN: Final = 256
+"""The text that a call forwards in one turn of the event loop, and how much of it even the smallest message takes."""
 
 _SPACE: Final = re.compile(rb"[ \t\r\n]+")
 _STRUCTURE: Final = re.compile(rb'[{}"]')
@@ -71,11 +76,14 @@ class OpenRequest:
     As with a whole body, an invalid first value fails the call, and a later one only ends the client's half.
     """
 
-    def __init__(self, body: OpenBody, stream: GatewayStream, responder: HttpResponder, decode: Decode) -> None:
+    def __init__(
+        self, body: OpenBody, stream: GatewayStream, responder: HttpResponder, decode: Decode, later: Later
+    ) -> None:
         self._body = body
         self._stream = stream
         self._responder = responder
         self._decode = decode
+        self._later = later
         self._splitter = ObjectSplitter()
         self._has_begun = False
         self._is_invalid = False
@@ -83,14 +91,20 @@ class OpenRequest:
         self._is_forwarding = False
 
     def go_on(self) -> None:
-        if self._is_forwarding:
-            return
-        self._is_forwarding = True
-        body = self._body
+        if not self._is_forwarding:
+            self._is_forwarding = True
+            self._forward()
+
+    def _forward(self) -> None:
+        body, left_bytes = self._body, TURN_BYTES
         while not (self._is_decoding or self._stream.has_backlog or self._responder.done):
+            if left_bytes <= 0:
+                self._later(0.0, self._forward)
+                return
             if self._is_invalid:
                 body.data.clear()  # the rest is still read, so that the client's departure is noticed
             elif text := self._splitter.take(body.data, is_complete=body.is_complete):
+                left_bytes -= max(len(text), COUNTED_BYTES_MIN)
                 self._is_decoding = True
                 self._decode(text, self._decoded, self._fail)
                 continue
