@@ -11,7 +11,7 @@ from tests.e2e.client import connect
 from tests.e2e.harness import USES_THREADS, Server, actcd, running, wait_for
 from tools.bench.load import fill_at_random
 
-NO_VIEWS = b"\nactcd_store_views %d.0\n" % USES_THREADS
+NO_VIEWS = b"\nactcd_store_views %d\n" % USES_THREADS
 """With threads, the published view is pinned."""
 
 pytestmark = pytest.mark.e2e

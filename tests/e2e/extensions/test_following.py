@@ -32,7 +32,7 @@ def delivered(receiver, revision):
 
 
 def has_lag(node, lag):
-    return f'actcd_webhook_lag_revisions{{extension="WebhookActor"}} {lag}.0' in ask(node, "/metrics")[1]
+    return f'actcd_webhook_lag_revisions{{extension="WebhookActor"}} {lag}\n' in ask(node, "/metrics")[1]
 
 
 def test_changes_wait_in_order_through_an_outage_and_a_kill(node, receiver):

@@ -61,6 +61,7 @@ STATUS = Status(Code.ABORTED, "text")
 FOR_THE_DISPATCHER = {"decode", "note", "set_address", "set_role"}
 STORE = {"key": b"k", "value": b"v", "range_end": b"", "lease": 0, "prev_kv": False, "revision": 0, "limit": 0}
 RIGHT = {
+    "member": 1,
     **STORE, "serializable": False, "ttl_s": 600, "keys": False, "start_revision": 0, "progress_notify": False,
     "filters": [0], "caller": CALLER, "batched": False, "last": False, "message": b"", "status": STATUS, "body": b"",
     "content_type": "a/b", "headers": [("a", "b")], "delay_s": 600, "interval_s": 600, "job": int, "prefix": "p/",
