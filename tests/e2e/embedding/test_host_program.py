@@ -8,6 +8,7 @@ import pykka
 import pytest
 
 from actcd import Client, Node
+from actcd.daemon.embed import ENDED_WITH_PROGRAM
 from actcd.extension import ExtensionActor
 from tests.e2e.extensions.helpers import WAIT_S
 
@@ -116,5 +117,5 @@ def test_a_program_with_a_running_node_ends_and_keeps_its_writes(ending, tmp_pat
 @pytest.mark.extended
 def test_a_program_with_a_running_cluster_ends_and_removes_its_temporary_data(tmp_path, monkeypatch):
     code = "write(Cluster().start().nodes[0]); assert len(os.listdir()) == 3"
-    assert run(code, tmp_path, monkeypatch) == (0, "")
+    assert run(code, tmp_path, monkeypatch) == (0, ENDED_WITH_PROGRAM)
     assert not list(tmp_path.iterdir())

@@ -71,7 +71,8 @@ def test_elections_and_stalls(program, tmp_path):
                 os.kill(each.pid, signal.SIGSTOP)
             try:
                 with suppress(grpc.RpcError):
-                    client.kv.Range(pb.RangeRequest(key=b"a"), timeout=3)
+                    while True:  # the leader's threads may run for a moment after the signal
+                        client.kv.Range(pb.RangeRequest(key=b"a"), timeout=3)
                 wait_for_line(others, r"\w+ lost leader \w+ at term \d+")
                 os.kill(others[1].pid, signal.SIGCONT)
                 for phrase in ("is starting a new election", "became leader", r"elected leader \w+"):
