@@ -41,7 +41,7 @@ def test_a_restart_uses_other_request_ids_though_the_date_is_the_same() -> None:
     """Old entries may be applied after a restart, and a machine without a battery always boots with the same date."""
 
     def started(random: Random) -> Wiring:
-        env: Any = SimpleNamespace(host=None, ticker=None, clock=FakeClock(), random=random)
+        env: Any = SimpleNamespace(host=None, ticker=None, clock=FakeClock(), random=random, placement=None)
         booted: Any = SimpleNamespace(metadata=SimpleNamespace(node_id=5, cluster_id=6))
         config: Any = SimpleNamespace(
             member=SimpleNamespace(election_timeout_ms=1000), own=SimpleNamespace(dispatcher="loop")
