@@ -29,14 +29,14 @@ PLANTED_SEEDS_MAX = 50
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 6,
-    "checkpoint-before-commit": 3,
+    "cache-is-durable": 2,
+    "checkpoint-before-commit": 4,
     "entries-behind-snapshot": 4,
-    "hang-at-second-snapshot": 1,
+    "hang-at-second-snapshot": 2,
     "header-of-the-newest": 2,
-    "keep-received-snapshots": 2,
+    "keep-received-snapshots": 6,
     "live-keys-last": 21,
-    "read-without-quorum": 1,
+    "read-without-quorum": 3,
     "revive-deleted-keys": 5,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
