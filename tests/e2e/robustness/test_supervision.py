@@ -3,6 +3,7 @@
 The member runs in this process. A trace function raises at the start of one function after the other.
 """
 
+import dis
 import gc
 import json
 import os
@@ -85,6 +86,8 @@ class Saboteur:
             return
         if threading.get_ident() == self._collecting_thread:
             return
+        if frame.f_code.co_code[frame.f_lasti] == dis.opmap["RETURN_GENERATOR"]:
+            return  # Python 3.11 traces the freeing of a generator that a crash has kept from starting
         name = f"{frame.f_globals.get('__name__')}.{frame.f_code.co_qualname}"
         if not name.startswith(BROKEN) or "SnapshotHandle" in name or supervision.owner() in self.spared:
             return
