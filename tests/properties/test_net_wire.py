@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from copy import deepcopy
 from urllib.parse import unquote_to_bytes
 
@@ -253,7 +254,7 @@ def http1_answer(pieces: list[bytes]) -> tuple[bytes, FakeTransport]:
     world.loop.advance(200)
     assert world.service.faults == []
     assert not world.commons.connections
-    return bytes(transport.written), transport
+    return re.sub(rb"\r\nDate: [^\r]*", b"", transport.written), transport  # the date is that of the real clock
 
 
 @unhurried
