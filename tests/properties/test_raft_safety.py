@@ -264,7 +264,6 @@ def run(seed: int, steps: int, *, changes: bool) -> Schedule:
         message_bytes_max=random.choice([1, 40, 1 << 20]),
         inflight_messages_max=random.choice([1, 2, 512]),
         committed_bytes_per_ready_max=random.choice([1, 60, 1 << 20]),
-        unapplied_bytes_max=500 if seed % 4 == 3 else 1 << 20,
     )
     schedule = Schedule(random.choice([1, 2, 3, 3, 4, 5]), config)
     # Some kinds of faults hide others, and a slow disk hides the faults of a fast one, so each run has only some of

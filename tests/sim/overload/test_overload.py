@@ -1,7 +1,5 @@
 """The protection costs no innocent write, and an overload ends when its cause ends."""
 
-from dataclasses import replace
-
 import pytest
 
 from actcd.core.apply.overload import Hold, Overload
@@ -122,19 +120,10 @@ def test_the_writes_of_a_killed_client_cost_no_other_write():
     assert harm_of(Mix((killed, Writer(0, per_s=40, **PUTS)))) == ("", 1)
 
 
-@pytest.mark.parametrize("slow", [0, 2], ids=["leader", "follower"])
-def test_a_member_that_applies_slowly_keeps_few_entries_and_slows_no_other_client(slow, monkeypatch):
-    """It would lack 3.6 MB. The limit, the leader's window, and a second until a handover add up to 0.6 MB."""
-    writer = Writer(1, 0.002, 5.0, 10_000, per_s=20, lasts_s=20.0)
+def test_a_follower_that_applies_slowly_delays_no_write_although_the_quorum_needs_it(monkeypatch):
+    writer = Writer(0, 0.002, 5.0, 10_000, per_s=20, lasts_s=20.0)
     cluster = Run(0, Mix((writer,), (FAST,) * 3), monkeypatch)
-    for member in cluster.members:
-        member.raft.config = replace(
-            member.raft.config, unapplied_bytes_max=300_000, inflight_bytes_max=100_000, message_bytes_max=20_000
-        )
-    node, sizes, clients = cluster.members[slow].raft, [], cluster.start([writer])
-    cluster.members[slow].host.hold_entries(18.0)
-    cluster.wait_until(lambda: sizes.append(node.log.bytes_after(node.applied)) or cluster.now_s > 20.0, "no end")
-    [writes] = cluster.finish(clients)
-    assert 300_000 < max(sizes) < 700_000
+    cluster.members[1].end(power=False)
+    cluster.members[2].host.hold_entries(18.0)
+    [writes] = cluster.finish(cluster.start([writer]))
     assert all(not write.error and write.took_s < 0.2 for write in writes)
-    cluster.drain()

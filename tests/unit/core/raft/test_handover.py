@@ -1,6 +1,5 @@
 """A leader that gives its role away, and what it does if that fails."""
 
-from actcd.core.raft.events import HandoverStarted
 from actcd.core.raft.leader import DEFERRED_BYTES_MAX
 from actcd.core.raft.messages import MessageType
 from actcd.core.raft.role import bare_entry
@@ -22,16 +21,6 @@ def test_the_voter_that_first_syncs_a_new_entry_takes_over():
     drain(node)
     acknowledge(node, 3)
     assert [each.to for each in drain(node).of(MessageType.TIMEOUT_NOW)] == [3]
-
-
-def test_a_leader_that_applies_too_slowly_hands_over():
-    node = make_leader(unapplied_bytes_max=100)
-    forward(node, bytes(1000))
-    forward(node, bytes(1000))
-    drain(node)
-    acknowledge(node, 2)
-    pass_timeout(node)
-    assert HandoverStarted(node.term, "it applies more slowly than the others") in drain(node).events
 
 
 def test_forwarded_proposals_outlast_a_failed_transfer_up_to_a_limit():

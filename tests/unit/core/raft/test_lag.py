@@ -1,9 +1,7 @@
 """When a member counts as behind its cluster."""
 
-import pytest
-
 from actcd.core.raft.lag import Lag, LagLevel
-from actcd.core.raft.messages import MessageType
+from actcd.core.raft.messages import Entry, EntryType, MessageType
 from tests.unit.core.raft.nodes import drain, make_node, message
 
 
@@ -79,10 +77,8 @@ def test_the_backlog_is_the_age_of_the_oldest_unapplied_entry():
     assert follower.lag.backlog_ticks == 0
 
 
-@pytest.mark.parametrize(("best_applied", "is_outpaced"), [(0, True), (1, False), (3, True), (9, True)])
-def test_a_follower_withholds_acknowledgements_only_until_it_has_applied_enough(best_applied, is_outpaced):
-    follower = make_node([1, 1, 1], commit=3, unapplied_bytes_max=500)
-    follower.step(message(MessageType.HEARTBEAT, term=1, index=best_applied))
-    for expected in (not is_outpaced, True):
-        follower.step(message(MessageType.APPEND, term=1, index=3, log_term=1, commit=3))
-        assert bool(drain(follower).of(MessageType.APPEND_RESPONSE)) is expected
+def test_a_follower_acknowledges_however_much_it_has_not_applied():
+    follower, data = make_node([1], commit=1), bytes(1 << 20)
+    entries = tuple(Entry(1, index, EntryType.NORMAL, data) for index in range(2, 2002))
+    follower.step(message(MessageType.APPEND, term=1, index=1, log_term=1, entries=entries, commit=2001))
+    assert [each.index for each in drain(follower).of(MessageType.APPEND_RESPONSE)] == [2001]
