@@ -20,6 +20,9 @@ APPLY_TIMEOUTS_MAX: Final = 10
 """Election timeouts within which a member must apply an entry that another voter has applied. This is long, because the
 times for applying a large entry differ by seconds between members."""
 
+BACKLOG_TICKS_MAX: Final = 36_000
+"""The longest backlog that is measured: an hour by default."""
+
 
 class LagLevel(IntEnum):
     """How well a member keeps up, from best to worst."""
@@ -54,8 +57,8 @@ class Lag:
         """The value of `best_applied` at each tick, newest first."""
         self._received: deque[int] = deque(maxlen=SYNC_TIMEOUTS_MAX * election_ticks + 1)
         """The last committed index that this member had received at each tick, newest first."""
-        self._synced: deque[int] = deque(maxlen=length)
-        """The last committed index that it had synced at each tick, newest first."""
+        self._unapplied: deque[int] = deque(maxlen=BACKLOG_TICKS_MAX + 1)
+        """The last committed index that it had synced at each tick, newest first, until that index is applied."""
 
     @property
     def is_behind(self) -> bool:
@@ -69,8 +72,10 @@ class Lag:
         self._commits.appendleft(self.commit)
         self._bests.appendleft(self.best_applied)
         self._received.appendleft(received)
-        self._synced.appendleft(synced)
-        self.backlog_ticks = max(len([index for index in self._synced if index > applied]) - 1, 0)
+        self._unapplied.appendleft(synced)
+        while self._unapplied and self._unapplied[-1] <= applied:
+            self._unapplied.pop()
+        self.backlog_ticks = max(len(self._unapplied) - 1, 0)
         self.level = self._judge(synced, applied)
 
     def _judge(self, synced: int, applied: int) -> LagLevel:

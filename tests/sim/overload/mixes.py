@@ -93,6 +93,7 @@ def with_trouble(seed):
         Writer(member(), 0.05, timeout_s, workers=random.choice((20, 140)), lasts_s=0.0, killed_after_s=0.2),
         Writer(member(), 0.075, random.choice((0.2, timeout_s)), per_s=40, lasts_s=3.0),
         Writer(member(), 0.05, random.choice((0.08, 0.5)), workers=8, lasts_s=3.0),
+        Writer(member(), 0.15, random.choice((12.0, 30.0)), per_s=40, lasts_s=3.0),
     ]
     passing = [replace(each, begins_s=random.uniform(0, 2)) for each in random.sample(clients, random.randint(1, 2))]
     kinds = random.sample(("stalls", "pauses", "takes over"), random.randint(0, 2))
@@ -105,7 +106,7 @@ def _writer(random, members, share_max):
     """Return a closed loop that keeps a backlog, or an open loop that takes at most *share_max* of the capacity."""
     kind = {
         "member": random.randrange(members),
-        "timeout_s": random.choice((1.0, 2.0, 5.0, 5.0, 60.0, None)),
+        "timeout_s": random.choice((1.0, 2.0, 5.0, 5.0, 15.0, 60.0, None)),
         "size_bytes": random.choice((10, 10, 4000, 30_000)),
         "begins_s": random.choice((0.0, 0.0, 1.0)),
         "connections": random.choice((1, 1, 8)),

@@ -111,7 +111,7 @@ def schedule_as_the_real_loop(host):
 class Run:
     """A cluster with the disks and distances of a mix, whose members spend the cost of each write that they apply."""
 
-    def __init__(self, seed, mix, patch):
+    def __init__(self, seed, mix, patch, **changes):
         settings = replace(
             settings_of(seed),
             members=len(mix.syncs_s),
@@ -119,6 +119,7 @@ class Run:
             hop_s=0.0,
             latency_s=0.0002,
             segment_size_bytes=1 << 20,
+            **changes,
         )
         self.cluster = cluster = Cluster(seed, Trace(0), settings=settings)
         cluster.network.calm = True

@@ -1,5 +1,7 @@
 """The protection costs no innocent write, and an overload ends when its cause ends."""
 
+from dataclasses import replace
+
 import pytest
 
 from actcd.core.apply.overload import Hold, Overload
@@ -81,6 +83,15 @@ def test_writes_are_answered_in_an_overload_and_nothing_fails_after_it(name):
     during, after = overload(*OVERLOADS[name])
     assert sum(not write.error for write in during) >= 0.2 * 20 * CAPACITY, "twice the share without the protection"
     assert {write.error for write in after} == {""}
+
+
+@pytest.mark.parametrize("timeout_s", sampled([15.0, 25.0], 15.0))
+def test_an_overload_by_clients_with_long_deadlines_ends_within_several_timeouts(timeout_s, monkeypatch):
+    monkeypatch.setattr("tests.sim.overload.run.ENDS_WITHIN_S", 20 * timeout_s)
+    cost_s = 0.1  # a longer simulated write would hold up the ticks, whereas a real one pauses
+    flood = Writer(0, cost_s, timeout_s, per_s=3 / cost_s, lasts_s=8 * timeout_s)
+    _, after = writes_of(Mix((flood, replace(flood, per_s=0.45 / cost_s, begins_s=flood.lasts_s))))
+    assert {write.error for write in after if write.began_s > flood.lasts_s + 5 * timeout_s} == {""}
 
 
 @pytest.mark.extended
