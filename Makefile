@@ -180,6 +180,9 @@ sim-service: $(VENV)/dev.stamp ## what clients see while a minority is unhealthy
 sim-overload: $(VENV)/dev.stamp ## mixes of writing clients, with and without the protection against overload
 	$(call simulate,overload)
 
+sim-catch-up: $(VENV)/dev.stamp ## members that join or return while a client writes
+	$(call simulate,catch-up)
+
 sim-seats: $(VENV)/dev.stamp ## clusters that follow the list "members", with lost, damaged and old disks
 	$(call simulate,seats)
 

@@ -54,7 +54,7 @@ MODULES: Final = {
     "core/mvcc/upkeep": "compaction hashing kept_revisions revision_set",
     "core/mvcc/watch": "event frames held history hub large_delivery messages replay streams unsynced watcher_group",
     "core/raft": "candidate election follower lag leader log messages node open_proposals quorum read_index ready"
-    " replication role tracker",
+    " replication retention role tracker",
     "core/usage": "disk_usage load rates stored_versions",
     "core/wire": "tags varint",
     "net": "fair_queue rpc_counters server_state supervision timer_wheel",

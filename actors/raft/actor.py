@@ -56,8 +56,8 @@ from actcd.core.raft.events import CommitBeyondLog, ConfChanged, TransferAborted
 from actcd.core.raft.lag import LagLevel
 from actcd.core.raft.messages import MessageType
 from actcd.core.raft.reach import Reach
+from actcd.core.raft.retention import Retention
 from actcd.core.raft.role import Role
-from actcd.core.raft.tracker import ProgressState
 from actcd.core.tuples import make_tuple
 from actcd.core.types import Index, MemberId
 from actcd.override import override
@@ -73,19 +73,6 @@ if TYPE_CHECKING:
     from actcd.core.raft.messages import Message
     from actcd.core.raft.node import RaftNode
     from actcd.core.raft.ready import Ready
-
-LOG_BYTES_MAX = 128 << 20
-"""Maximum size of the log in memory. Beyond it, even recent entries are dropped once they are applied."""
-
-LOG_BYTES_ALONE_MAX = 8 << 20
-"""Maximum size of the log in memory in a cluster of one, where no other member needs applied entries."""
-
-CATCH_UP_S_MIN = 30.0
-"""After a member has received a snapshot, the leader keeps the log entries that follow it for at least this time. If
-the transfer took longer, it keeps them for the duration of the transfer."""
-
-COMPACT_EVERY_ENTRIES = 1000
-"""Minimum number of entries to drop from memory at a time. Smaller if fewer entries are kept."""
 
 HELD_S_MAX = 7.0
 """Default time limit for a proposal that waits for a leader. Its client has timed out by then."""
@@ -122,6 +109,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         held_s_max: float = HELD_S_MAX,
         cluster_id: int = 0,
         is_new: bool = False,
+        quota_bytes: int = 0,
     ) -> None:
         """*first_read_context* is random, so that a response from before a restart cannot match a new read.
 
@@ -132,8 +120,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._node = node
         self._wal = wal
         self._apply = apply
-        self._catch_up_entries = catch_up_entries
-        self._compact_every_entries = min(COMPACT_EVERY_ENTRIES, max(catch_up_entries, 1))
+        self._retention = Retention(node, catch_up_entries, quota_bytes, tick_s)
         self._logger = logger
         self._drain_scheduled = False
         self._proposals = Proposals(node, math.ceil(held_s_max / tick_s), is_new=is_new)
@@ -149,10 +136,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._lag = LagUpdate(LagLevel.CURRENT)
         self._last_leader = MemberId(0)
         self._leader_changes = 0
-        self._kept_for: dict[MemberId, int] = {}
-        """Members that received a snapshot, and the tick until which they may need the log after it."""
         self._tick_s = tick_s
-        self._tick_count = 0
         self._punctuality = Punctuality(node, tick_s, clock.monotonic_s)
         self._reach = Reach(node)
         self._failover_log = FailoverLog(node, tick_s, clock.monotonic_s, logger)
@@ -218,8 +202,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             case SnapshotStatus():
                 self._node.report_snapshot(message.member, ok=message.ok)
                 if message.ok:
-                    ticks = math.ceil(max(message.took_s, CATCH_UP_S_MIN) / self._tick_s)
-                    self._kept_for[message.member] = self._tick_count + ticks
+                    self._retention.note_snapshot(message.member, message.took_s)
             case SnapshotInstalled():
                 self._node.stable_snapshot(message.index)
             case AdvanceTicks():
@@ -271,8 +254,8 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         return UnappliedEntries(node.log.bytes_after(node.applied), alone=node.is_sole_voter)
 
     def _tick(self) -> None:
-        self._tick_count += 1
         self._node.tick()
+        self._retention.tick()
         self._punctuality.tick()
         self._proposals.tick()
         self._failover_log.tick()
@@ -325,23 +308,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         node.applied_to(index)
         if not node.leader_id:
             self._start_election_if_alone()
-        # Keep the entries that followers may still need, unless they use too much memory. Followers that need earlier
-        # ones receive a snapshot.
-        log, keep_from = node.log, index - self._catch_up_entries
-        if keep_from - log.first < self._compact_every_entries and log.bytes_after(log.first) <= LOG_BYTES_ALONE_MAX:
-            return
-        alone = node.is_sole_voter and not node.conf_state.learners
-        too_large = log.bytes_after(log.first) > (LOG_BYTES_ALONE_MAX if alone else LOG_BYTES_MAX)
-        # A member that receives a snapshot needs the entries after it until it has processed them. Otherwise it would
-        # need another snapshot each time.
-        needed = [
-            progress.next - 1
-            for member, progress in node.progress.items()
-            if progress.state is ProgressState.SNAPSHOT or self._tick_count < self._kept_for.get(member, 0)
-        ]
-        keep_from = min([index if too_large else keep_from, *needed])
-        if keep_from - log.first >= (0 if too_large else self._compact_every_entries):
-            node.compact(Index(keep_from))
+        self._retention.note_applied()
 
     def _start_election_if_alone(self) -> None:
         # The only voter can start an election immediately, as soon as its own membership is applied.

@@ -32,6 +32,14 @@ def log_event(logger: structlog.stdlib.BoundLogger, event: RaftEvent) -> None:
     fields = {"event_kind": event.event_kind} | {name: shown(name, value) for name, value in event._asdict().items()}
     if isinstance(event, ELECTION_STEPS):
         logger.debug("raft event", **fields)
+    elif isinstance(event, events.CatchUpAbandoned):
+        logger.warning(
+            "dropped entries that a member lacks, so it may need a snapshot",
+            peer_id=fields["peer_id"],
+            last_index=event.last_index,
+            size_bytes=event.size_bytes,
+            reason=event.reason,
+        )
     else:
         logger.info("raft event", **fields)
 

@@ -174,6 +174,16 @@ class MessageRefused(NamedTuple):
     event_kind: str = "message refused"
 
 
+class CatchUpAbandoned(NamedTuple):
+    """The leader no longer keeps the entries after *last_index* for *peer_id*. They took *size_bytes* of memory."""
+
+    peer_id: MemberId
+    last_index: Index
+    size_bytes: int
+    reason: str
+    event_kind: str = "catch-up abandoned"
+
+
 class CommitBeyondLog(NamedTuple):
     """The leader's commit index is beyond the end of this member's log, which was damaged, truncated or replaced."""
 
@@ -202,5 +212,6 @@ RaftEvent = (
     | TransferStarted
     | TransferAborted
     | MessageRefused
+    | CatchUpAbandoned
     | CommitBeyondLog
 )

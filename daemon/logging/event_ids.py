@@ -122,6 +122,7 @@ MESSAGES: Final = {
     "defragmentation-lacks-space": "the disk has no space to finish the defragmentation",
     "store-lacks-space": "the disk has no space for the store's changes; they wait in memory",
     "disk-recovered": "the disk responds again",
+    "member-entries-dropped": "dropped entries that a member lacks, so it may need a snapshot",
     "member-behind": "this member is behind its cluster, and sends its clients away",
     "disk-stalled": "the disk does not respond",
     "election-started": "this member is a candidate",

@@ -117,6 +117,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         held_s_max=wiring.request_timeout_s,
         cluster_id=booted.metadata.cluster_id,
         is_new=booted.raft.log.last_term <= BOOTSTRAP_TERM and len(booted.known) != 1,  # no peer knows a sole founder
+        quota_bytes=config.member.quota_backend_bytes,
     )
     watch = wiring.spawn(
         WatchActor,

@@ -334,14 +334,6 @@ def test_applied_entries_are_dropped_except_those_for_followers() -> None:
     assert raft.node.log.first == 3000 - 500 + 1
 
 
-def test_large_entries_are_dropped_even_if_new(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Five thousand entries of a megabyte each would fill the memory."""
-    monkeypatch.setattr(raft_module, "LOG_BYTES_ALONE_MAX", 1000)
-    raft = Raft(make_node([1] * 3000, commit=3000, applied=0, voters=(1,)))
-    raft.settle()
-    assert raft.node.log.first > 3000
-
-
 def test_entries_after_a_snapshot_are_kept_for_its_receiver() -> None:
     """Otherwise a member that loads a snapshot slowly would always need the next one."""
     raft = leading_three(catch_up_entries=10)

@@ -18,7 +18,7 @@ from functools import partial
 from itertools import count, islice
 from typing import NamedTuple
 
-from tests.sim import cluster, mutants
+from tests.sim import catch_up, cluster, mutants
 from tests.sim.archive.simulation import Simulation
 from tests.sim.overload import run as overload
 from tests.sim.schedule import Trace
@@ -65,6 +65,10 @@ def run_overload(seed, _lines_max, _plant):
     return Outcome(failure, f"{innocents_count} innocent clients", [str(mix)])
 
 
+def run_catch_up(seed, _lines_max, _plant):
+    return Outcome(catch_up.run(seed), str(catch_up.story_of(seed)), [])
+
+
 def run_archive(seed, lines_max, _plant):
     """This simulation prints its events itself, and fails by assertions."""
     simulation = Simulation(seed, is_verbose=lines_max is None)
@@ -77,6 +81,7 @@ SIMULATIONS = {
     "service": run_service,
     "seats": run_seats,
     "overload": run_overload,
+    "catch-up": run_catch_up,
     "archive": run_archive,
 }
 PLANTS = {"cluster": mutants.PLANTS, "service": plants.PLANTS}

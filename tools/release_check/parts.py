@@ -41,6 +41,7 @@ PARTS: Final = (
     Part("upgrade", "test-upgrade", 1),
     Part("sim", "sim", 1, ("MINUTES", 3)),
     Part("sim-service", "sim-service", 1, ("MINUTES", 3)),
+    Part("sim-catch-up", "sim-catch-up", 1, ("MINUTES", 2)),
     Part("sim-overload", "sim-overload", 1, ("MINUTES", 3)),
     Part("sim-seats", "sim-seats", 1, ("MINUTES", 3)),
     Part("sim-archive", "sim-archive", 1, ("MINUTES", 3)),
