@@ -167,7 +167,7 @@ class ApplyActor(NodeActor[_Message]):
             dispatcher.scheduler,
             self._subscribers,
             self._metrics,
-            self._writer.applied,
+            self._writer,
             lambda pause_s: later(pause_s, Delivery(self.actor_ref, _Step())),
             clock,
             logger,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import google_crc32c
 
-from actcd.actors.apply.store_writer import BATCH_BYTES
+from actcd.actors.apply.store_writer import BATCH_BYTES, StoreWriter
 from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core import steps
 from actcd.core.mvcc.upkeep.hashing import hash_compaction_steps
@@ -63,23 +63,23 @@ class BackgroundCompaction:
         scheduler: Scheduler,
         subscribers: Subscribers,
         metrics: ApplyMetrics,
-        changed: Callable[[], None],
+        writer: StoreWriter,
         step_after: Callable[[float], None],
         clock: Clock,
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
-        """Call *changed* after removals. *step_after* schedules a call of step after a delay in seconds."""
+        """*step_after* schedules a call of step after a delay in seconds."""
         self._applier = applier
         self._rate = rate
         self._scheduler = scheduler
-        self._changed = changed
+        self._writer = writer
         self._subscribers = subscribers
         self._metrics = metrics
         self._step_after = step_after
         self._clock = clock
         self._logger = logger
         self._waited_for: list[RequestId] = []
-        """Requests that wait until the revisions are removed."""
+        """Requests that wait until the revisions are removed from the store's files."""
         self._scheduled = False
         """Whether a batch is running, or waits for its pause to end."""
         self._unhashed: deque[tuple[View, ScheduledCompaction, CompactionHashes]] = deque(maxlen=HASHES_WAITING_MAX)
@@ -152,7 +152,7 @@ class BackgroundCompaction:
         store, self._scheduled = self._applier.store, False
         if store.frozen is not None:
             return  # resume() is called when that ends
-        self._changed()
+        self._writer.applied()
         is_done = not store.compaction.running
         if self._metrics.compaction_began_s is not None:
             now_s = self._clock.monotonic_s()
@@ -170,9 +170,12 @@ class BackgroundCompaction:
         elif not is_done:
             self._schedule()
         elif self._waited_for:
-            answer = self._applier.headers.encode(store.revision, self._subscribers.term)
-            self._subscribers.complete([(request_id, answer) for request_id in self._waited_for])
-            self._waited_for = []
+            waited_for, self._waited_for = self._waited_for, []
+            self._writer.when_written(partial(self._answer, waited_for, store.revision))
+
+    def _answer(self, request_ids: list[RequestId], revision: int) -> None:
+        answer = self._applier.headers.encode(revision, self._subscribers.term)
+        self._subscribers.complete([(request_id, answer) for request_id in request_ids])
 
     def _may_skip_pause(self) -> bool:
         """Return whether no client has read or written since the last call, and the store's writer keeps up."""

@@ -716,6 +716,11 @@ def test_a_physical_compaction_is_answered_when_it_is_done(machine: Machine) -> 
     while machine.dispatcher.later:
         machine.dispatcher.later.advance(PAUSE_S)
         machine.dispatcher.run()
+    store = machine.applier.store
+    assert not store.compaction.running
+    while store.unsealed or store.staging.writing:
+        assert machine.of(Completed) == []
+        machine.work()
     [completed] = machine.of(Completed)
     [(answered, answer)] = completed.outcomes
     assert answered == request_id
