@@ -22,6 +22,10 @@ WAIT_S = 1.0
 _WAITS_MAX: Final = 10
 _PAUSE_FACTOR: Final = 30
 """The next attempt follows after this multiple of the wait, so that batches are rarely delayed."""
+SYNC_S_MAX = 0.05
+"""A renewal is postponed while a sync takes longer, because the member stands still during its four syncs."""
+_POSTPONED_FULLNESS_MAX: Final = 8
+"""From this multiple of the limit on, a slow disk no longer postpones it."""
 
 
 class Bookkeeping:
@@ -40,6 +44,13 @@ class Bookkeeping:
 
     def is_attempt_due(self) -> bool:
         return monotonic() >= self._next_attempt_s and self.fullness() >= 1
+
+    def postpone_if_slow(self, sync_s: float) -> bool:
+        """Return whether the due attempt is left out, because a sync has just taken *sync_s*."""
+        if sync_s <= SYNC_S_MAX or self.fullness() >= _POSTPONED_FULLNESS_MAX:
+            return False
+        self._next_attempt_s = monotonic() + _PAUSE_FACTOR * WAIT_S
+        return True
 
     def begin_attempt(self) -> float:
         """Return for how many seconds the attempt may wait."""

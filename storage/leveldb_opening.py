@@ -74,10 +74,19 @@ class ReopeningWriter(LevelDbWriter):
         """Ask for a renewal if one is due. Slow. Raises OSError."""
         bookkeeping = self._bookkeeping
         bookkeeping.delete_long_log()
-        if bookkeeping.is_attempt_due() and self._can_reopen():
+        if bookkeeping.is_attempt_due() and self._can_reopen() and not bookkeeping.postpone_if_slow(self._time_sync()):
             if bookkeeping.fullness() >= _COPYING_FULLNESS:
                 self._cursors.copy_older(self._prepared_count, partial(self._expect_spare, _COPYING_SPARE_BYTES))
             self.wants_renewal = True
+
+    def _time_sync(self) -> float:
+        """Return the seconds that a sync takes now."""
+        if not self._durable:
+            return 0.0
+        began_s = monotonic()
+        self._directory.touch()  # a sync without a change may not reach the disk
+        sync_path(self._directory)
+        return monotonic() - began_s
 
     def prepare_renewal(self) -> None:
         """See Backend. With an empty log, the opening is short, and a power loss during it cannot lose a row."""

@@ -35,6 +35,7 @@ def test_no_call_fails_during_renewals(dispatcher, monkeypatch):
     monkeypatch.setattr("actcd.storage.bookkeeping.Bookkeeping.fullness", lambda _: 1.0)
     monkeypatch.setattr("actcd.storage.bookkeeping._PAUSE_FACTOR", 0)
     monkeypatch.setattr("actcd.storage.bookkeeping.WAIT_S", 30.0)
+    monkeypatch.setattr("actcd.storage.bookkeeping.SYNC_S_MAX", 30.0)
     ends, manifests = Event(), set()
     with Node(settings={"dispatcher": dispatcher}) as node, connect(node.endpoint) as stubs:
         assert databases_of(node)

@@ -63,6 +63,17 @@ def test_a_write_after_the_preparation_postpones_the_renewal(backend):
     assert backend.openings_count == 1
 
 
+@pytest.mark.parametrize(("sync_s", "fullness", "openings_count"), [(0.01, 2, 2), (0.4, 7, 1), (0.4, 9, 2)])
+def test_slow_syncs_postpone_the_renewal_within_a_bound(tmp_path, monkeypatch, sync_s, fullness, openings_count):
+    spent_s = []
+    monkeypatch.setattr(bookkeeping.Bookkeeping, "fullness", lambda _: fullness)
+    monkeypatch.setattr(leveldb_opening, "sync_path", lambda _: spent_s.append(sync_s))
+    monkeypatch.setattr(leveldb_opening, "monotonic", lambda: sum(spent_s))
+    with closing(open_leveldb(tmp_path)) as backend:
+        keep_up(backend)
+        assert backend.openings_count == openings_count
+
+
 def test_the_name_of_the_new_manifest_is_durable_before_any_write(tmp_path, monkeypatch):
     with closing(open_leveldb(tmp_path)) as backend:
         synced = []
