@@ -12,7 +12,11 @@ if TYPE_CHECKING:
     from actcd.net.http2.stream import Http2Stream
 
 RESERVED_BYTES_MAX: Final = 64 << 20
-"""Further requests wait once this much is reserved.  The oldest never waits, however large it is."""
+RESERVED_COUNT_MIN: Final = 100
+"""Further requests wait once both that many bytes and that many requests are reserved.
+
+HAProxy stops reading its client's whole connection at the first frame of a request that has no window, so the admitted
+requests would never finish.  It opens at most 100 streams by default, the number that RFC 9113 recommends to allow."""
 
 
 class Uploads:
@@ -24,7 +28,7 @@ class Uploads:
     def reserve(self, stream: Http2Stream, size_bytes: int) -> bool:
         """Return whether *stream* may receive its request.  If not, its `grant` is called when there is room."""
         if stream not in self._reserved:
-            if self.reserved_bytes >= RESERVED_BYTES_MAX:
+            if self._is_full():
                 self._waiting[stream] = None
                 return False
             self._reserved[stream] = size_bytes
@@ -38,7 +42,10 @@ class Uploads:
         """Handle the delivery of a request, or the end of its stream."""
         self._waiting.pop(stream, None)
         self.reserved_bytes -= self._reserved.pop(stream, 0)
-        while self._waiting and self.reserved_bytes < RESERVED_BYTES_MAX:
+        while self._waiting and not self._is_full():
             oldest = next(iter(self._waiting))
             del self._waiting[oldest]
             oldest.grant()
+
+    def _is_full(self) -> bool:
+        return self.reserved_bytes >= RESERVED_BYTES_MAX and len(self._reserved) >= RESERVED_COUNT_MIN

@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from actcd.actors.serve import long_reads
 from actcd.net.http2.flood_protection import TOKENS_MAX
-from actcd.net.http2.uploads import RESERVED_BYTES_MAX
+from actcd.net.http2.uploads import RESERVED_BYTES_MAX, RESERVED_COUNT_MIN
 from actcd.net.http2.writer import CONGESTED_BYTES, QUEUED_BYTES_MAX
 from actcd.proto import rpc_pb2 as pb
 
@@ -36,9 +36,7 @@ def compare(size_bytes):
 WATCH = pb.WatchRequest(create_request=DATA)
 ONE = {"key": b"data/0"}
 LOADS = {
-    "large puts": Load(
-        "KV/Put", pb.PutRequest(key=b"k", value=bytes(MIB)), 3 * RESERVED_BYTES_MAX // MIB, growth_mib_max=700
-    ),
+    "large puts": Load("KV/Put", pb.PutRequest(key=b"k", value=bytes(MIB)), 3 * RESERVED_COUNT_MIN, growth_mib_max=700),
     "many uploads": Load("KV/Txn", compare(100_000), 3 * RESERVED_BYTES_MAX // 100_000, growth_mib_max=450),
     "one huge list": Load(
         "KV/Range", pb.RangeRequest(**DATA), 2, 1, keys=(3 * CONGESTED_BYTES // MIB, MIB), growth_mib_max=700

@@ -20,6 +20,7 @@ patches_limits = pytest.mark.skipif(bool(compiled_modules()), reason="compiled c
 @pytest.mark.parametrize("path", ["Hold", "Stream"])
 def test_interleaved_uploads_all_finish_within_their_budget(monkeypatch, path):
     monkeypatch.setattr("actcd.net.http2.uploads.RESERVED_BYTES_MAX", 500_000)
+    monkeypatch.setattr("actcd.net.http2.uploads.RESERVED_COUNT_MIN", 1)
     client, body, ids = FrameClient(), prefixed(bytes(400_000)), range(1, 40, 2)
     client.feed(*(client.headers(each, path=path) for each in ids))
     sent, allowed = Counter(), dict.fromkeys([0, *ids], STREAM_WINDOW_BYTES)
@@ -38,6 +39,14 @@ def test_interleaved_uploads_all_finish_within_their_budget(monkeypatch, path):
         assert client.connection.buffered_bytes <= 2 * len(body) + len(ids) * STREAM_WINDOW_BYTES
     assert set(sent.values()) == {len(body)}
     assert client.connection.buffered_bytes == client.connection.uploads.reserved_bytes == 0
+
+
+def test_a_hundred_large_requests_get_their_windows_and_further_ones_wait():
+    """A proxy that blocks at one waiting request would not forward the rest of the others."""
+    client, start, ids = FrameClient(), prefixed(bytes(1_500_000))[:1000], range(1, 240, 2)
+    for each in ids:
+        client.feed(client.headers(each), frame(DATA, 0, each, start))
+    assert {each.stream_id for each in client.received() if each.kind == frames.WINDOW_UPDATE} - {0} == set(ids[:100])
 
 
 @patches_limits
