@@ -55,6 +55,10 @@ class CostlyWork(Generic[T]):
         return b""
 
     @property
+    def peer(self) -> str:
+        return self._waiter.peer
+
+    @property
     def done(self) -> bool:
         return self._waiter.done
 

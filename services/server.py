@@ -115,6 +115,10 @@ class ReadWaiter(Protocol):
     """Waits for a read: a call or an HTTP page."""
 
     @property
+    def peer(self) -> str:
+        """The client's address."""
+
+    @property
     def done(self) -> bool:
         """Whether the read is no longer needed."""
 

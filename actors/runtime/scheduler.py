@@ -1,8 +1,9 @@
 """The scheduler of long work on a thread that also handles messages, and perhaps sockets.
 
 A job is a generator (core/steps.py). It runs at once for a slice, in which most jobs end. The rest is queued, and runs
-between the turns of the sockets: applying first, then reads in equal shares for each client, then upkeep. Each of the
-three gets a slice in every turn, so none starves. Steps run on the thread of the job's actor, between its messages.
+between the turns of the sockets: applying first, then reads that have not begun, then long reads in equal shares for
+each client, then upkeep. Each of the four gets a slice in every turn, so none starves. Steps run on the thread of the
+job's actor, between its messages.
 """
 
 from __future__ import annotations
@@ -18,8 +19,9 @@ if TYPE_CHECKING:
     from actcd.core.steps import Steps
 
 APPLYING: Final = 0
-READING: Final = 1
-UPKEEP: Final = 2
+BEGINNING: Final = 1
+READING: Final = 2
+UPKEEP: Final = 3
 
 SLICE_S: Final = 0.002
 """Seconds for which a new job runs before it is queued. The slices in each turn are derived from this value."""
@@ -79,14 +81,14 @@ class Scheduler:
         self._now_s = now_s
         self._wake = wake
         self._slice_s = slice_s
-        self._queues: list[dict[str, deque[_Job]]] = [{}, {}, {}]
+        self._queues: list[dict[str, deque[_Job]]] = [{}, {}, {}, {}]
         """For each priority, the jobs by their client's address. The first client is the next to run."""
-        self.counts = [0, 0, 0]
+        self.counts = [0, 0, 0, 0]
         """The number of queued jobs of each priority."""
         self._woken_s = 0.0
         self._is_woken = False
         self._is_behind = False
-        """Whether a new job was queued or the scheduler is exhausted. Further ones in this turn get a single step."""
+        """Whether further new jobs of this turn get a single step."""
         self._new_s = 0.0
         self._rest_turns = 0
         self._rest_until_s = 0.0
@@ -122,15 +124,19 @@ class Scheduler:
         if priority != APPLYING:  # applying has only one job at a time
             self._new_s += self._now_s() - began_s
         if not has_ended or self.is_exhausted:
-            self._is_behind = True
-            self._wake_once()
+            self.ration()
+
+    def ration(self) -> None:
+        """Give each further new job of this turn a single step."""
+        self._is_behind = True
+        self._wake_once()
 
     def turn(self) -> None:
         """Give each priority its slice."""
         self._is_woken = self._is_behind = False
         self._new_s = 0.0
         others_s = self._now_s() - self._woken_s
-        for priority in (APPLYING, READING, UPKEEP):
+        for priority in (APPLYING, BEGINNING, READING, UPKEEP):
             if priority == READING and self._rest_turns and self._now_s() < self._rest_until_s:
                 self._rest_turns -= 1
                 continue
@@ -147,7 +153,7 @@ class Scheduler:
 
     def cancel_all(self) -> None:
         """Drop the queued jobs, without calling their functions."""
-        self._queues, self.counts = [{}, {}, {}], [0, 0, 0]
+        self._queues, self.counts = [{}, {}, {}, {}], [0, 0, 0, 0]
 
     def _slice_of(self, priority: int, others_s: float) -> float:
         """Return the slice of *priority*. It grows with *others_s*, the time of other work since the last turn.
@@ -157,6 +163,8 @@ class Scheduler:
         slice_s = self._slice_s
         if priority == APPLYING:  # a write takes longer to apply than to receive, and all clients wait for a backlog
             return max(slice_s, 4 * min(others_s, slice_s))
+        if priority == BEGINNING:
+            return slice_s
         if priority == READING:
             return max(min(others_s, slice_s / 2), slice_s * min(self.counts[READING] / 16, 1.0))
         return max(slice_s / 4, min(others_s / 2, slice_s))

@@ -31,8 +31,9 @@ class _Waiting:
     """A call whose token names an entry that is not applied yet. Implements services.server.ReadWaiter."""
 
     def __init__(
-        self, token: str, end_s: float, then: Callable[[AuthInfo], None], refuse: Callable[[EtcdError], None]
+        self, peer: str, token: str, end_s: float, then: Callable[[AuthInfo], None], refuse: Callable[[EtcdError], None]
     ) -> None:
+        self.peer = peer
         self.token = token
         self.end_s = end_s
         self.then = then
@@ -85,7 +86,7 @@ class Authenticator:
             then(ANONYMOUS if name is None else AuthInfo(name, self.rules.revision))
             return
         if self.tokens.ready_at(token) > self._applied_index and len(self._waiting) < TOKENS_WAITING_MAX:
-            self._wait(_Waiting(token, self._now_s() + self._timeout_s, then, refuse))
+            self._wait(_Waiting(context.peer, token, self._now_s() + self._timeout_s, then, refuse))
         else:
             self._check(token, then, refuse)
 

@@ -1,8 +1,8 @@
 """Reads that outlast their first slice. A limited number of them run, and the others wait before they begin.
 
 A running read has a pinned view, and gathers its response. A waiting one has neither, so thousands can wait. Every read
-is tried at once, and a short one never waits. Scans (reads of many steps) and pages (reads of few steps) have separate
-limits, so a page does not wait for scans.
+is tried first, so a short one waits for no place. Scans (reads of many steps) and pages (reads of few steps) have
+separate limits, so a page does not wait for scans. In a crowd, that try is one step, and goes round-robin by client.
 
 A connection is congested while it has many unsent responses. Its reads then wait, unless their responses are small.
 """
@@ -13,7 +13,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.runtime.call_jobs import supervised_steps
-from actcd.actors.runtime.scheduler import READING, RUNNING_PER_CLIENT_MAX
+from actcd.actors.runtime.scheduler import BEGINNING, READING, RUNNING_PER_CLIENT_MAX
 from actcd.core.errors import EtcdError, TooManyRequests
 from actcd.net import supervision
 from actcd.services.errors import status_of
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 RUNNING_MAX: Final = 64
 """Maximum number of running reads of a listener: half of them scans, and half pages."""
 WAITING_MAX = 50_000
-"""Maximum number of one connection's waiting scans, and of its waiting pages. Further ones are rejected."""
+"""One connection's limit for each of untried reads, waiting scans and waiting pages. Further ones are rejected."""
 
 PAGE_STEPS_MAX: Final = 32
 """A read becomes a scan after this many steps. If too many scans run then, it waits, and later starts over."""
@@ -47,11 +47,28 @@ class LongReads:
         self.pages = _Places(self, "")
         self.scans = _Places(self, " scans")
         self._scheduler = scheduler
+        self._untried = _Waiting()
+        self._is_trying = False
 
     def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], at_once: bool) -> None:
         job = _Read(self, call, read, supervision.owner())
         if at_once or self.pages.take(job):
             self.begin(job, at_once)
+
+    def try_later(self, call: LongCall, read: Callable[[View], Steps[bytes]]) -> None:
+        """Give *read* its first step after at most one such step of each other client."""
+        self._untried.add(_Read(self, call, read, supervision.owner()))
+        if not self._is_trying:
+            self._is_trying = True
+            self._scheduler.run(self._try_all(), lambda _: None, BEGINNING, at_once=False)
+
+    def _try_all(self) -> Steps[None]:
+        untried = self._untried
+        while untried.by_peer:
+            self._scheduler.ration()
+            self.begin(untried.pop(next(iter(untried.by_peer))), True)
+            yield
+        self._is_trying = False
 
     def set_congested(self, peer: str, is_congested: bool) -> None:
         if is_congested:
@@ -65,6 +82,28 @@ class LongReads:
         self._scheduler.run(supervised_steps(job.owner, job.steps()), job.end, READING, job, job.pause, at_once=at_once)
 
 
+class _Waiting:
+    """Reads that have not begun. Their clients are served round-robin."""
+
+    def __init__(self) -> None:
+        self.by_peer: dict[str, deque[_Read]] = {}
+
+    def add(self, job: _Read) -> None:
+        jobs = self.by_peer.setdefault(job.call.peer, deque())
+        if len(jobs) < WAITING_MAX:
+            jobs.append(job)
+        else:
+            supervision.run(job.owner, job.call.fail, status_of(TooManyRequests()))
+
+    def pop(self, peer: str) -> _Read:
+        """Return the oldest read of *peer*, which becomes the last client."""
+        jobs = self.by_peer.pop(peer)
+        job = jobs.popleft()
+        if jobs:
+            self.by_peer[peer] = jobs
+        return job
+
+
 class _Places:
     """The running and waiting reads of one kind: scans or pages.
 
@@ -76,8 +115,7 @@ class _Places:
         self.running: list[str] = []
         """The client's address for each running read."""
         self._reads = reads
-        self._waiting: dict[str, deque[_Read]] = {}
-        """The waiting reads, by their client's address. Clients are served round-robin."""
+        self._waiting = _Waiting()
 
     def take(self, job: _Read) -> bool:
         """Count *job* as running. If too many run, queue it to start over later, and return False."""
@@ -85,22 +123,16 @@ class _Places:
         if self._has_room(peer):
             self._place(job, peer)
             return True
-        if len(self._waiting.get(peer, ())) < WAITING_MAX:
-            self._waiting.setdefault(peer, deque()).append(_Read(self._reads, job.call, job.read, job.owner))
-        else:
-            supervision.run(job.owner, job.call.fail, status_of(TooManyRequests()))
+        self._waiting.add(_Read(self._reads, job.call, job.read, job.owner))
         return False
 
     def fill(self) -> None:
         """Give the free places to waiting reads."""
         while (
             len(self.running) < RUNNING_MAX // 2
-            and (peer := next(filter(self._has_room, self._waiting), None)) is not None
+            and (peer := next(filter(self._has_room, self._waiting.by_peer), None)) is not None
         ):
-            jobs = self._waiting.pop(peer)
-            job = jobs.popleft()
-            if jobs:
-                self._waiting[peer] = jobs
+            job = self._waiting.pop(peer)
             self._place(job, peer)
             self._reads.begin(job, False)
 

@@ -6,7 +6,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.read_index import ROUND_RETRY_S, ReadIndexQueue
-from actcd.actors.runtime.scheduler import READING, SLICE_S
+from actcd.actors.runtime.scheduler import BEGINNING, SLICE_S
 from actcd.actors.serve.long_reads import LongReads, answer
 from actcd.core.errors import EtcdError, MemberBehind, RequestTimeout, TooManyRequests
 from actcd.core.metrics import Sample
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     """A pending read: its client, the function that answers it, the time at which it started, and its owner."""
 
 WAITING_READS_MAX: Final = 50_000
-"""Maximum number of this listener's reads that wait for a ReadIndex round, or for a slice."""
+"""While this many reads wait for a ReadIndex round or for a slice, each connection may add only as many again."""
 
 JOBS_WAITING_MAX: Final = 1000
 LARGE_JOB_BYTES: Final = 1 << 20
@@ -70,6 +70,8 @@ class ServerReads:
         self._deferred: deque[Read] = deque()
         """Reads that could be answered, but found no time in their turn. A job runs while there are any."""
         self._has_job = False
+        self._excess: dict[str, int] = {}
+        """The number of reads that each connection has added since WAITING_READS_MAX are waiting."""
         self._scheduler = scheduler
         self._now_s = now_s
         self._workers = workers
@@ -85,17 +87,17 @@ class ServerReads:
 
     def read(self, asker: ReadWaiter, then: Callable[[View], None]) -> None:
         is_far_behind = self.lag_level is LagLevel.FAR_BEHIND
-        if is_far_behind or len(self._queue.next) + len(self._deferred) >= WAITING_READS_MAX:
+        if is_far_behind or not self._admit(asker):
             asker.fail(status_of(MemberBehind() if is_far_behind else TooManyRequests()))
             return
         since_s = self._schedule_flush()
         self._queue.next.append((asker, then, since_s, supervision.owner()))
 
     def run(self, call: LongCall, read: Callable[[View], Steps[bytes]], *, at_once: bool = True) -> None:
-        if at_once and self._scheduler.is_exhausted and len(self._deferred) < WAITING_READS_MAX:
-            self._defer([(call, lambda _view: self._long.run(call, read, True), self._now_s(), supervision.owner())])
+        if at_once and (self._deferred or self._scheduler.is_exhausted):
+            self._long.try_later(call, read)  # it may be long, and the deferred reads may be other clients' gets
         else:
-            self._long.run(call, read, at_once and not self._scheduler.is_exhausted)
+            self._long.run(call, read, at_once)
 
     def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes], size_bytes: int = LARGE_JOB_BYTES) -> None:
         if self._jobs_bytes >= JOBS_WAITING_MAX * LARGE_JOB_BYTES:
@@ -177,6 +179,16 @@ class ServerReads:
 
     # -- steps -------------------------------------------------------------------------------------------------------
 
+    def _admit(self, asker: ReadWaiter) -> bool:
+        """Count a new read, or return False if too many of its connection are waiting."""
+        if len(self._queue.next) + len(self._deferred) < WAITING_READS_MAX:
+            if self._excess:
+                self._excess.clear()
+            return True
+        peer = asker.peer
+        self._excess[peer] = self._excess.get(peer, 0) + 1
+        return self._excess[peer] <= WAITING_READS_MAX
+
     def _answer_checks(self) -> None:
         """Answer the waiting health checks by this member's lag level."""
         if self.lag_level is LagLevel.DELAYED_WITH_ALL:
@@ -200,7 +212,7 @@ class ServerReads:
         self._deferred.extend(reads)
         if not self._has_job:
             self._has_job = True
-            self._scheduler.run(self._answer_deferred(), lambda _: None, READING, at_once=False)
+            self._scheduler.run(self._answer_deferred(), lambda _: None, BEGINNING, at_once=False)
 
     def _answer_deferred(self) -> Steps[None]:
         self._answer_for_a_slice(self._deferred)

@@ -42,6 +42,11 @@ class CheckRead(ReadWaiter):
 
     @property
     @override
+    def peer(self) -> str:
+        return "pages"  # they count as one client
+
+    @property
+    @override
     def done(self) -> bool:
         return self._responder.done
 

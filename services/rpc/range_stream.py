@@ -99,6 +99,7 @@ class RangeStream(ReadWaiter):
         self._view = None
 
     @property
+    @override
     def peer(self) -> str:
         return self._stream.peer
 

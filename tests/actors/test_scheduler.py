@@ -107,7 +107,7 @@ def test_a_job_is_cancelled_when_its_client_has_left():
     loop.run("a", 99, client=leaving, paused=lambda: pauses.append(len(loop.steps)))
     loop.turn()
     leaving.done = True
-    assert (loop.turn(), loop.outcomes, pauses, loop.scheduler.counts) == ("", [], [8, 21], [0, 0, 0])
+    assert (loop.turn(), loop.outcomes, pauses, loop.scheduler.counts) == ("", [], [8, 21], [0, 0, 0, 0])
 
 
 @pytest.mark.parametrize("at_once", [True, False])

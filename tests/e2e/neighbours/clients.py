@@ -5,6 +5,7 @@ import json
 import subprocess
 from base64 import b64encode
 from collections import Counter
+from contextlib import AsyncExitStack
 from functools import cache
 
 import grpc
@@ -109,3 +110,27 @@ class Neighbours:
 async def ask(stream, request):
     await stream.write(request)
     return await stream.read()
+
+
+async def lists_during_light_reads(endpoint, load, connections_count):
+    """Send bursts of lists with light reads among them. Return how many lists have ended during each of those."""
+    async with AsyncExitStack() as stack:
+        channels = [grpc.aio.insecure_channel(endpoint, OPTIONS) for _ in range(connections_count + 1)]
+        for channel in channels:
+            await (await stack.enter_async_context(channel)).channel_ready()
+        light, *heavy = map(rpc_pb2_grpc.KVStub, channels)
+        lists, waits = [], []
+
+        async def read(**keys):
+            before = sum(each.done() for each in lists)
+            await light.Range(pb.RangeRequest(**keys), timeout=PATIENCE_S)
+            waits.append(sum(each.done() for each in lists) - before)
+
+        for _ in range(5):
+            reads = []
+            for number in range(load.count):
+                lists.append(heavy[number % connections_count].Range(load.request, timeout=PATIENCE_S))
+                if number % 20 == 19:
+                    reads += map(asyncio.create_task, (read(key=b"a"), read(key=b"a", range_end=b"b")))
+            await asyncio.gather(*lists, *reads)
+    return waits

@@ -1,5 +1,6 @@
 """No client fails, and the member's memory stays bounded. The same runs beside etcd, whose failures are only shown."""
 
+import asyncio
 import shutil
 from concurrent.futures import ThreadPoolExecutor, wait
 
@@ -9,8 +10,8 @@ from actcd.proto import rpc_pb2 as pb
 from tests.e2e import releases
 from tests.e2e.client import connect
 from tests.e2e.harness import actcd
-from tests.e2e.neighbours.clients import with_go, with_grpcio
-from tests.e2e.neighbours.loads import LOADS, MIB, WATCH, Load
+from tests.e2e.neighbours.clients import lists_during_light_reads, with_go, with_grpcio
+from tests.e2e.neighbours.loads import DATA, LOADS, MIB, WATCH, Load
 
 pytestmark = [pytest.mark.e2e, pytest.mark.neighbours, pytest.mark.reference, pytest.mark.timeout(600)]
 
@@ -58,3 +59,15 @@ def test_a_go_client_cancels_many_watchers_at_once_and_keeps_its_stream(make_ser
     server = make_server(actcd())
     counts = with_go([server.endpoint], Load("Watch/Watch", WATCH, 60_000, kind="cancelled watchers"))
     assert counts.keys() == {"heavy: ok", "same connection: ok", "own connection: ok"}
+
+
+@pytest.mark.parametrize("program", [actcd, releases.etcd])
+@pytest.mark.parametrize("connections_count", [30, 300])
+def test_light_reads_do_not_wait_for_a_crowd_of_lists(make_server, connections_count, program):
+    """The wait is counted in lists, so it does not depend on the machine's speed."""
+    oldest = pb.RangeRequest(**DATA, limit=1, sort_target="CREATE", sort_order="ASCEND")
+    load, server = Load("KV/Range", oldest, 300, keys=(4000, 20)), make_server(program())
+    prepare(server, load)
+    waits = asyncio.run(lists_during_light_reads(server.endpoint, load, connections_count))
+    print(f"a crowd of lists on {connections_count} connections, {server.program.name}: at most {max(waits)} lists")
+    assert program is not actcd or max(waits) < load.count / 4
