@@ -18,6 +18,14 @@ if TYPE_CHECKING:
     from actcd.client.items import Event
 
 _CODES: Final = {"InvalidArgument": 3, "PermissionDenied": 7, "Unauthenticated": 16, "Unavailable": 14}
+_CODES_BY_TEXT: Final = {
+    "range is empty": 3,
+    "user name is empty": 3,
+    "permission denied": 7,
+    "has been compacted": 11,
+    "invalid auth token": 16,
+}
+"""For reasons without a code.  Any other one counts as a failure of the member."""
 
 
 class Watched(NamedTuple):
@@ -103,6 +111,5 @@ def ended(response: rpc.WatchResponse) -> Outcome:
     code, separator, text = reason.removeprefix("rpc error: code = ").partition(" desc = ")
     if separator:
         return Outcome(_CODES.get(code, 2), text)
-    if "range is empty" in reason:
-        return Outcome(3, reason)
-    return Outcome(7 if "permission denied" in reason else 14, reason or "the server has ended the watch")
+    known = next((number for part, number in _CODES_BY_TEXT.items() if part in reason), 14)
+    return Outcome(known, reason or "the server has ended the watch")

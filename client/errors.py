@@ -64,6 +64,10 @@ class LeaseLost(EtcdError):
     """A lease may have ended, with its keys, while it was needed."""
 
 
+class LeaseOverdue(LeaseLost):
+    """A lease was not renewed in time, but is not known to have ended.  Internal."""
+
+
 class NotHeld(EtcdError):
     """A lock or an election is not, or no longer, held."""
 

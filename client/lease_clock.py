@@ -32,6 +32,8 @@ class LeaseClock:
         """The earliest time at which the lease may expire."""
         self.due_s = next_renewal_s(ttl_s, sent_s)
         """The time of the next renewal."""
+        self.has_ended_early = False
+        """Whether the lease was revoked or given up before its time ran out."""
 
     def renewed(self, ttl_s: float, sent_s: float) -> None:
         """Process the response to a renewal.  If the lease was not found, it has ended."""
@@ -43,7 +45,9 @@ class LeaseClock:
 
     def end(self, now_s: float) -> None:
         """Count the lease as lost from *now_s* on."""
-        self.ends_s = min(self.ends_s, now_s)
+        if now_s < self.ends_s:
+            self.has_ended_early = True
+            self.ends_s = now_s
 
     def failed(self, now_s: float) -> None:
         """Schedule a retry, sooner if the lease is about to expire."""

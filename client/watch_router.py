@@ -28,6 +28,9 @@ RESUME: Final = Outcome(1, "the watcher was removed from its stream")
 """Ends a watcher without any failure.  Its watch creates another one."""
 _UNANSWERED: Final = Outcome(DEADLINE_EXCEEDED, "no answer to the creation of a watch", lost=True)
 
+OWN_PROGRESS: Final = -2
+"""Watch id of the progress notifications that the router makes of the answers to progress requests."""
+
 _PROGRESS_REQUEST: Final = rpc.WatchRequest(progress_request=rpc.WatchProgressRequest()).SerializeToString()
 _HEADER, _WATCH_ID, _EVENT = 0x0A, 0x10, 0x5A
 """Tags of the fields of a WatchResponse.  The client must not import core/wire: a member that the same program starts
@@ -37,8 +40,10 @@ later could then not load its compiled modules."""
 class Watcher:
     """The responses for one watch, from its creation at a member until it is cancelled there."""
 
-    def __init__(self, router: WatchRouter, request: rpc.WatchRequest) -> None:
+    def __init__(self, router: WatchRouter, request: rpc.WatchRequest, *, gets_progress_answers: bool = False) -> None:
         self._router = router
+        self.gets_progress_answers = gets_progress_answers
+        """Whether it also gets each answer to a progress request unchanged, even one that cannot be trusted."""
         self.request = request
         self.id: int | None = None
         """None until the server has confirmed the creation."""
@@ -171,6 +176,8 @@ class WatchRouter:
                 self._request_next()
         elif response.watch_id == ALL_WATCHERS:
             self._take_progress(response.header)
+            for each in [each for each in self._watchers.values() if each.gets_progress_answers]:
+                self._deliver(each, message)
         elif (watcher := self._watchers.get(response.watch_id)) is not None:
             if watcher.fragments is not None and response.events:
                 watcher.fragments.append(message)
@@ -196,7 +203,7 @@ class WatchRouter:
         self._unanswered_progress_count = max(self._unanswered_progress_count - 1, 0)
         self._has_answered_progress = True
         if self.trusts_progress:
-            notification = rpc.WatchResponse(header=header).SerializeToString()
+            notification = rpc.WatchResponse(header=header, watch_id=OWN_PROGRESS).SerializeToString()
             for watcher in list(self._watchers.values()):
                 # An answer to an earlier request says nothing about this watcher.  It cannot have a higher revision.
                 revision_min = watcher.progress_revision_min + (watcher.early_answers_count > 0)

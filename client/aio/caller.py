@@ -42,6 +42,8 @@ __all__ = ["Caller", "Exchange", "Line", "Login"]
 
 CONNECT_S_MIN: Final = 0.1
 """Seconds for a new connection, even if the call has less time left."""
+CONNECT_FACTOR_MAX: Final = 4
+"""While all endpoints time out, the link may be slow, so the timeout for connecting grows up to this factor."""
 IDLE_S_MAX: Final = 30.0
 """Seconds without a call after which a connection is replaced.  Firewalls and load balancers drop idle connections
 without a word, and the outcome of a write to such a connection would be unknown."""
@@ -65,6 +67,8 @@ class Caller:
         self.on_other_cluster: Callable[[], None] | None = None
         """Called when a response has another cluster id than the one before, as after a restore."""
         self._cluster_id = 0
+        self._timeouts_count = 0
+        """Consecutive attempts to connect that have timed out."""
         self._channels: list[Channel] = []
         """All open connections.  Retired ones take no new calls, but may have unfinished ones."""
         self._present: Line | None = None
@@ -260,6 +264,7 @@ class Caller:
                 line = await self._line_to(endpoint, share_s, deadline_s)
             except (WireError, OSError, ValueError) as error:
                 self.candidates.skip(endpoint)
+                self._timeouts_count = self._timeouts_count + 1 if isinstance(error, TimeoutError) else 0
                 if str(endpoint) not in reasons:
                     report(f"cannot connect to {endpoint}: {reason_of(error)}", is_failure=True)
                 if str(endpoint) not in reasons or not isinstance(error, TimeoutError):  # last attempts are short
@@ -272,6 +277,7 @@ class Caller:
                 raise
             else:
                 self.candidates.prefer(endpoint)
+                self._timeouts_count = 0
                 return line, True
         return None, may_pass
 
@@ -293,7 +299,8 @@ class Caller:
         for old in list(self._channels):
             old.retire()
         self._channels = [old for old in self._channels if not old.is_closed]
-        timeout_s = max(min(self.settings.connect_timeout_s, connect_s), CONNECT_S_MIN)
+        factor = min(1 + self._timeouts_count // len(self.candidates.all), CONNECT_FACTOR_MAX)
+        timeout_s = max(min(factor * self.settings.connect_timeout_s, connect_s), CONNECT_S_MIN)
         context = self.settings.context(endpoint)
         channel = await Channel.connect(endpoint, context, self.settings.limits, timeout_s, self.settings.proxies)
         self._channels.append(channel)

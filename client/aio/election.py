@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from actcd.client.aio.callbacks import notify
 from actcd.client.aio.lease import wait_for_loss
+from actcd.client.aio.response_watch import AsyncResponseWatch
 from actcd.client.aio.retries import Retries
 from actcd.client.aio.tenure import AsyncTenure
 from actcd.client.cursor import Watched
@@ -25,9 +26,10 @@ from actcd.client.errors import (
 )
 from actcd.client.items import Item, encode, item_of, name_of, prefix_end
 from actcd.client.recipes import first_created, put_if_held
+from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Coroutine
+    from collections.abc import AsyncGenerator, AsyncIterator, Callable, Coroutine
     from types import TracebackType
 
     from actcd.client.aio.connections import Connections
@@ -136,29 +138,9 @@ class AsyncElection(AsyncTenure):
 
     async def observe(self) -> AsyncIterator[Item]:
         """Yield the present leader, if there is one, then each new leader and each new value."""
-        prefix = self._queue.rivals
-        read = partial(self._connections.read, first_created(prefix))
-        retries = Retries(self._connections.calls, f"the observation of {self._name}")
-        shown: Item | None = None
-        answer = await read()
-        with suppress(Closed):
-            while True:
-                if answer.kvs and (leader := item_of(answer.kvs[0])) != shown:
-                    shown = leader
-                    yield leader
-                watched = Watched(answer.kvs[0].key) if answer.kvs else Watched(prefix, prefix_end(prefix))
-                watch = self._connections.watch(watched, answer.header.revision + 1)
-                with suppress(Compacted):  # the read shows the result
-                    await retries.persist(watch.start)
-                    async with watch:
-                        async for event in watch:
-                            if event.is_delete or not answer.kvs:
-                                break
-                            shown = event.item
-                            yield shown
-                        else:
-                            return  # the client is closed
-                answer = await retries.persist(read)
+        async with aclosing(leaders(self._connections, self._queue.rivals)) as responses:
+            async for response in responses:
+                yield item_of(response.kvs[0])
 
     async def __aenter__(self) -> Self:
         return self
@@ -223,6 +205,47 @@ class AsyncElection(AsyncTenure):
     async def _depose(self, job: Job[T]) -> None:
         job.stop()
         await notify(self._on_lost)
+
+
+async def leaders(connections: Connections, prefix: bytes) -> AsyncGenerator[rpc.RangeResponse]:
+    """Yield a response with a header and the leader's key, for each leader and each new value."""
+    read = partial(connections.read, first_created(prefix))
+    retries = Retries(connections.calls, f"the observation of {name_of(prefix[:-1])}")
+    shown = None
+    answer = await read()
+    with suppress(Closed):
+        while True:
+            leader = answer.kvs[0] if answer.kvs else None
+            if leader is not None and leader != shown:
+                shown = leader
+                yield rpc.RangeResponse(header=answer.header, kvs=[leader])
+            watched = Watched(prefix, prefix_end(prefix)) if leader is None else Watched(leader.key)
+            watch = AsyncResponseWatch(connections, watched, answer.header.revision + 1)
+            with suppress(Compacted):  # the read shows the result
+                await retries.persist(watch.start)
+                async with watch, aclosing(_values_of_first_key(connections, watch)) as values:
+                    async for value in values:
+                        shown = value.kvs[0]
+                        yield value
+            answer = await retries.persist(read)
+
+
+async def _values_of_first_key(
+    connections: Connections, watch: AsyncResponseWatch
+) -> AsyncGenerator[rpc.RangeResponse]:
+    """Yield the puts of the first key that *watch* reports, until that key is deleted; raises Closed."""
+    key = b""
+    async for response in watch:
+        for event in response.events:
+            key = key or event.kv.key
+            if event.kv.key != key:
+                continue
+            if event.type == event.DELETE:
+                return
+            if connections.namespace is not None:
+                event.kv.key = connections.namespace.outside(key)
+            yield rpc.RangeResponse(header=response.header, kvs=[event.kv])
+    raise Closed("the client is closed")
 
 
 def _causes_of(error: Exception) -> list[Exception]:

@@ -12,7 +12,7 @@ from actcd.client.aio.retries import Retries
 from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import Lock, Startable, now
 from actcd.client.durations import seconds_of
-from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound
+from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound, LeaseOverdue
 from actcd.client.items import name_of
 from actcd.client.lease_clock import LeaseClock, Renewal
 from actcd.client.log import logger
@@ -79,7 +79,9 @@ class AsyncLease(Startable):
     def check(self) -> None:
         """Raise LeaseLost if the lease may have ended."""
         if self.lost:
-            raise LeaseLost(f"lease {self.id:x} may have ended: it was not renewed within its {self.ttl:g} s")
+            if self.clock.has_ended_early:
+                raise LeaseLost(f"lease {self.id:x} has ended")
+            raise LeaseOverdue(f"lease {self.id:x} may have ended: it was not renewed within its {self.ttl:g} s")
 
     async def start(self) -> None:
         """Request the lease, unless it is already granted."""
@@ -95,6 +97,7 @@ class AsyncLease(Startable):
             sent_s = now()
             if self._existing_id:
                 answer = await renew_once(connections, self._existing_id, None)
+                connections.renewer.on_renewed(answer)
             else:
                 answer = await grant(connections, max(1, math.ceil(self.ttl)), None)
             # After a failover, much of the time to live may have passed.  That lease has no keys, and expires.

@@ -18,6 +18,8 @@ from actcd.client.methods import KEEP_ALIVE, REVOKE
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from actcd.client.aio.line import Exchange, Line
     from actcd.client.aio.workers import Workers
     from actcd.client.lease_clock import Renewal
@@ -47,6 +49,8 @@ class Renewer:
         self._workers = workers
         self._calls = calls
         self.is_closed = False
+        self.on_renewed: Callable[[rpc.LeaseKeepAliveResponse], object] = lambda _: None
+        """Gets the response to each successful renewal.  It must not block."""
         self.after_fork()
         note_fork(self)
 
@@ -293,4 +297,6 @@ class Renewer:
             unanswered.answer(response.ID, response.TTL, silent_since_s)
             if response.TTL <= 0:
                 self._changed.set()
+            else:
+                self.on_renewed(response)
             await self._keep_only(caller)

@@ -38,6 +38,8 @@ class Place:
         self.process_id = os.getpid()
         self.revision = 0
         """The key's create revision; 0 while it waits."""
+        self.served_revision = 0
+        """The store's revision when the key was found to be first."""
 
 
 class AsyncTenure:
@@ -171,12 +173,15 @@ class AsyncTenure:
             await lease.start()
             answer = await connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
             revision = revision_of(answer)
-            is_served = is_first(answer) or await Retries(connections.calls, f"the wait for {self._name}").persist(
-                lambda: self._wait(connections, lease, revision, is_wanted),
-                lambda: min(connections.deadline_s, now() + lease.remaining),
-            )
+            if is_first(answer):
+                place.served_revision = answer.header.revision
+            else:
+                place.served_revision = await Retries(connections.calls, f"the wait for {self._name}").persist(
+                    lambda: self._wait(connections, lease, revision, is_wanted),
+                    lambda: min(connections.deadline_s, now() + lease.remaining),
+                )
             lease.check()
-            if is_served and place in self._places:  # another task may have ended it before its lease existed
+            if place.served_revision and place in self._places:  # another task may have ended it meanwhile
                 place.revision = revision
                 return place
             return None
@@ -221,15 +226,17 @@ class AsyncTenure:
 
     async def _wait(
         self, connections: Connections, lease: AsyncLease, revision: int, is_wanted: Callable[[], bool]
-    ) -> bool:
+    ) -> int:
+        """Return the store's revision at which the key of *lease* is served; 0 after a timeout, or if not wanted."""
         queue = self._queue
         while True:
             older = await connections.read(queue.older(revision))
             if len(older.kvs) < queue.places_count:
                 mine = await connections.read(rpc.RangeRequest(key=queue.key(lease.id), keys_only=True))
                 if not mine.kvs:
+                    lease.check()
                     raise LeaseLost(f"the key {name_of(queue.key(lease.id))} was deleted while it waited")
-                return True
+                return mine.header.revision
             if queue.places_count == 1:  # only the next client in the queue looks again
                 watched = Watched(older.kvs[0].key, without_puts=True)
             else:
@@ -239,6 +246,6 @@ class AsyncTenure:
                     while await watch.next(min(lease.remaining, connections.left_s, CHECK_S)) is None:
                         lease.check()
                         if not (connections.left_s and is_wanted()):
-                            return False
+                            return 0
                 except Compacted:
                     pass  # the read shows the result

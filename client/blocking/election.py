@@ -4,12 +4,13 @@
 from __future__ import annotations
 
 import os
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from actcd.client.blocking.callbacks import notify
 from actcd.client.blocking.lease import wait_for_loss
+from actcd.client.blocking.response_watch import ResponseWatch
 from actcd.client.blocking.retries import Retries
 from actcd.client.blocking.tenure import Tenure
 from actcd.client.cursor import Watched
@@ -26,9 +27,10 @@ from actcd.client.errors import (
 )
 from actcd.client.items import Item, encode, item_of, name_of, prefix_end
 from actcd.client.recipes import first_created, put_if_held
+from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Generator, Iterator
     from types import TracebackType
 
     from actcd.client.blocking.connections import Connections
@@ -137,29 +139,9 @@ class Election(Tenure):
 
     def observe(self) -> Iterator[Item]:
         """Yield the present leader, if there is one, then each new leader and each new value."""
-        prefix = self._queue.rivals
-        read = partial(self._connections.read, first_created(prefix))
-        retries = Retries(self._connections.calls, f"the observation of {self._name}")
-        shown: Item | None = None
-        answer = read()
-        with suppress(Closed):
-            while True:
-                if answer.kvs and (leader := item_of(answer.kvs[0])) != shown:
-                    shown = leader
-                    yield leader
-                watched = Watched(answer.kvs[0].key) if answer.kvs else Watched(prefix, prefix_end(prefix))
-                watch = self._connections.watch(watched, answer.header.revision + 1)
-                with suppress(Compacted):  # the read shows the result
-                    retries.persist(watch.start)
-                    with watch:
-                        for event in watch:
-                            if event.is_delete or not answer.kvs:
-                                break
-                            shown = event.item
-                            yield shown
-                        else:
-                            return  # the client is closed
-                answer = retries.persist(read)
+        with closing(leaders(self._connections, self._queue.rivals)) as responses:
+            for response in responses:
+                yield item_of(response.kvs[0])
 
     def __enter__(self) -> Self:
         return self
@@ -222,6 +204,45 @@ class Election(Tenure):
     def _depose(self, job: Job[T]) -> None:
         job.stop()
         notify(self._on_lost)
+
+
+def leaders(connections: Connections, prefix: bytes) -> Generator[rpc.RangeResponse]:
+    """Yield a response with a header and the leader's key, for each leader and each new value."""
+    read = partial(connections.read, first_created(prefix))
+    retries = Retries(connections.calls, f"the observation of {name_of(prefix[:-1])}")
+    shown = None
+    answer = read()
+    with suppress(Closed):
+        while True:
+            leader = answer.kvs[0] if answer.kvs else None
+            if leader is not None and leader != shown:
+                shown = leader
+                yield rpc.RangeResponse(header=answer.header, kvs=[leader])
+            watched = Watched(prefix, prefix_end(prefix)) if leader is None else Watched(leader.key)
+            watch = ResponseWatch(connections, watched, answer.header.revision + 1)
+            with suppress(Compacted):  # the read shows the result
+                retries.persist(watch.start)
+                with watch, closing(_values_of_first_key(connections, watch)) as values:
+                    for value in values:
+                        shown = value.kvs[0]
+                        yield value
+            answer = retries.persist(read)
+
+
+def _values_of_first_key(connections: Connections, watch: ResponseWatch) -> Generator[rpc.RangeResponse]:
+    """Yield the puts of the first key that *watch* reports, until that key is deleted; raises Closed."""
+    key = b""
+    for response in watch:
+        for event in response.events:
+            key = key or event.kv.key
+            if event.kv.key != key:
+                continue
+            if event.type == event.DELETE:
+                return
+            if connections.namespace is not None:
+                event.kv.key = connections.namespace.outside(key)
+            yield rpc.RangeResponse(header=response.header, kvs=[event.kv])
+    raise Closed("the client is closed")
 
 
 def _causes_of(error: Exception) -> list[Exception]:

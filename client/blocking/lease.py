@@ -13,7 +13,7 @@ from actcd.client.blocking.retries import Retries
 from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import Lock, Startable, now
 from actcd.client.durations import seconds_of
-from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound
+from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound, LeaseOverdue
 from actcd.client.items import name_of
 from actcd.client.lease_clock import LeaseClock, Renewal
 from actcd.client.log import logger
@@ -80,7 +80,9 @@ class Lease(Startable):
     def check(self) -> None:
         """Raise LeaseLost if the lease may have ended."""
         if self.lost:
-            raise LeaseLost(f"lease {self.id:x} may have ended: it was not renewed within its {self.ttl:g} s")
+            if self.clock.has_ended_early:
+                raise LeaseLost(f"lease {self.id:x} has ended")
+            raise LeaseOverdue(f"lease {self.id:x} may have ended: it was not renewed within its {self.ttl:g} s")
 
     def start(self) -> None:
         """Request the lease, unless it is already granted."""
@@ -96,6 +98,7 @@ class Lease(Startable):
             sent_s = now()
             if self._existing_id:
                 answer = renew_once(connections, self._existing_id, None)
+                connections.renewer.on_renewed(answer)
             else:
                 answer = grant(connections, max(1, math.ceil(self.ttl)), None)
             # After a failover, much of the time to live may have passed.  That lease has no keys, and expires.

@@ -39,6 +39,8 @@ class Place:
         self.process_id = os.getpid()
         self.revision = 0
         """The key's create revision; 0 while it waits."""
+        self.served_revision = 0
+        """The store's revision when the key was found to be first."""
 
 
 class Tenure:
@@ -172,12 +174,15 @@ class Tenure:
             lease.start()
             answer = connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
             revision = revision_of(answer)
-            is_served = is_first(answer) or Retries(connections.calls, f"the wait for {self._name}").persist(
-                lambda: self._wait(connections, lease, revision, is_wanted),
-                lambda: min(connections.deadline_s, now() + lease.remaining),
-            )
+            if is_first(answer):
+                place.served_revision = answer.header.revision
+            else:
+                place.served_revision = Retries(connections.calls, f"the wait for {self._name}").persist(
+                    lambda: self._wait(connections, lease, revision, is_wanted),
+                    lambda: min(connections.deadline_s, now() + lease.remaining),
+                )
             lease.check()
-            if is_served and place in self._places:  # another thread may have ended it before its lease existed
+            if place.served_revision and place in self._places:  # another thread may have ended it meanwhile
                 place.revision = revision
                 return place
             return None
@@ -220,15 +225,17 @@ class Tenure:
                 return False  # the lease has lasted until now
             raise
 
-    def _wait(self, connections: Connections, lease: Lease, revision: int, is_wanted: Callable[[], bool]) -> bool:
+    def _wait(self, connections: Connections, lease: Lease, revision: int, is_wanted: Callable[[], bool]) -> int:
+        """Return the store's revision at which the key of *lease* is served; 0 after a timeout, or if not wanted."""
         queue = self._queue
         while True:
             older = connections.read(queue.older(revision))
             if len(older.kvs) < queue.places_count:
                 mine = connections.read(rpc.RangeRequest(key=queue.key(lease.id), keys_only=True))
                 if not mine.kvs:
+                    lease.check()
                     raise LeaseLost(f"the key {name_of(queue.key(lease.id))} was deleted while it waited")
-                return True
+                return mine.header.revision
             if queue.places_count == 1:  # only the next client in the queue looks again
                 watched = Watched(older.kvs[0].key, without_puts=True)
             else:
@@ -238,6 +245,6 @@ class Tenure:
                     while watch.next(min(lease.remaining, connections.left_s, CHECK_S)) is None:
                         lease.check()
                         if not (connections.left_s and is_wanted()):
-                            return False
+                            return 0
                 except Compacted:
                     pass  # the read shows the result

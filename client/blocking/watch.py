@@ -62,6 +62,8 @@ class Watch(Startable, Generic[E]):
     of unread events; the server keeps the rest.  If several threads read, each event goes to one of them.
     """
 
+    _gets_progress_answers = False
+
     def __init__(self, connections: Connections, watched: Watched, start_revision: int, *, reloads: bool) -> None:
         self._connections = connections
         self._caller = connections.watches
@@ -96,13 +98,16 @@ class Watch(Startable, Generic[E]):
 
     def start(self) -> None:
         """Create the watch, which reports all later changes.  Raises EtcdError if no member answers in time."""
-        watched = self._cursor.watched
-        if watched.end not in {b"", b"\0"} and watched.end <= watched.key:
-            raise InvalidRequest(f"{self._about}: the range is empty, because its end is not after its start")
+        self._check_range()
         deadline_s = now() + self._connections.timeout_s
         if not self._has_begun():
             with self._reading:
                 self._create(deadline_s)
+
+    def _check_range(self) -> None:
+        watched = self._cursor.watched
+        if watched.end not in {b"", b"\0"} and watched.end <= watched.key:
+            raise InvalidRequest(f"{self._about}: the range is empty, because its end is not after its start")
 
     def _has_begun(self) -> bool:
         return self._is_started or self._is_closed or self._needs_load
@@ -215,7 +220,10 @@ class Watch(Startable, Generic[E]):
             return
         if answer is None:
             self._recover(subscription, subscription.watcher.outcome or RESUME, math.inf)
-            return
+        else:
+            self._take_answer(subscription, answer)
+
+    def _take_answer(self, subscription: Subscription, answer: bytes) -> None:
         with_previous = self._cursor.watched.with_previous
         if len(answer) >= RESPONSE_BYTES_MIN and not with_previous and self._take_batch(uniform_batches(answer)):
             return
@@ -273,7 +281,9 @@ class Watch(Startable, Generic[E]):
         if namespace is not None:
             create = request.create_request
             create.key, create.range_end = namespace.interval(create.key, create.range_end)
-        subscription = self._subscription = self._connections.streams.subscribe(request, deadline_s, self._about)
+        subscription = self._subscription = self._connections.streams.subscribe(
+            request, deadline_s, self._about, gets_progress_answers=self._gets_progress_answers
+        )
         if self._is_closed:  # by another thread
             self._drop()
         return subscription

@@ -55,7 +55,9 @@ class WatchStreams:
         """The call's connection, its watchers, and the signal that ends its background thread."""
         self._opening = Lock()
 
-    def subscribe(self, request: rpc.WatchRequest, deadline_s: float, about: str) -> Subscription:
+    def subscribe(
+        self, request: rpc.WatchRequest, deadline_s: float, about: str, *, gets_progress_answers: bool = False
+    ) -> Subscription:
         """Request a watcher, without waiting for the confirmation; raises Unavailable, Unauthenticated and Closed."""
         line = self._caller.line or self._caller.connect(deadline_s, about)
         try:  # includes acquire(), because a KeyboardInterrupt can be raised as soon as it returns
@@ -65,7 +67,7 @@ class WatchStreams:
             if present is None or present[0] is not self._caller.line or not present[1].is_open:
                 present = self._open(deadline_s, about)
             line, router, _ = present
-            watcher = Watcher(router, request)
+            watcher = Watcher(router, request, gets_progress_answers=gets_progress_answers)
             line.channel.apply(lambda: router.add(watcher))
             return Subscription(line, router, watcher)
         finally:

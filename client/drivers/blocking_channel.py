@@ -39,6 +39,8 @@ HANDOVER_S_MAX: Final = 5.0
 """Seconds until a waiting thread looks for a reader again, in case an interrupt has prevented the handover."""
 WAIT_S_MAX: Final = 1e6
 """Longest single wait, in seconds. Timeouts of locks and sockets overflow at larger values."""
+_NO_SIGPIPE: Final = getattr(socket, "MSG_NOSIGNAL", 0)
+"""A broken connection must not end a program that has restored the default action of SIGPIPE."""
 _INTERRUPTED: Final = "the client was interrupted while it transferred data"
 _CLOSED: Final = "the connection was closed by the client"
 
@@ -327,7 +329,7 @@ class Channel:
             return not self.http2.closed
         is_full = bool(self._unsent)
         try:
-            self._unsent = output[self._socket.send(output) :]
+            self._unsent = output[self._socket.send(output, _NO_SIGPIPE) :]
         except (BlockingIOError, InterruptedError):
             self._unsent = output
         except OSError as error:

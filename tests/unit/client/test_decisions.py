@@ -178,6 +178,9 @@ def test_reasons_of_cancelled_watches() -> None:
     told = "rpc error: code = PermissionDenied desc = etcdserver: permission denied"
     assert ended(response(1, canceled=True, cancel_reason=told)) == Outcome(7, "etcdserver: permission denied")
     assert ended(response(1, canceled=True, cancel_reason="etcdserver: no leader")) == NO_LEADER
+    for final in ("etcdserver: user name is empty", "etcdserver: mvcc: required revision has been compacted"):
+        outcome = ended(response(1, canceled=True, cancel_reason=final))
+        assert what_next(outcome, repeatable=True, has_user=False) is Next.FAIL
 
 
 def test_a_lease_expires_by_the_clients_clock() -> None:
