@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import re
 import warnings
-from contextlib import suppress
 from getpass import GetPassWarning, getpass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeVar
@@ -17,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeVar
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_BAD_CONNECTION, CallError, CommandError
 from actcd.client import methods
 from actcd.client.blocking.admin import Admin
-from actcd.client.blocking.caller import Caller, Exchange, Login
+from actcd.client.blocking.caller import Caller, Login
 from actcd.client.drivers.blocking import now
 from actcd.client.endpoints import read_endpoints
 from actcd.client.errors import EtcdError, Unavailable, error_of
@@ -33,12 +32,10 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
 T = TypeVar("T")
+M = TypeVar("M", bound="Message")
 
-RETRY_S: Final = 0.1
 _SERVERS_OWN: Final = "etcdserver: "
 """Prefix of all errors from etcd itself."""
-MAY_PASS: Final = frozenset((13, 14))
-"""INTERNAL and UNAVAILABLE: a retry may succeed."""
 _TIMED_OUT: Final = "context deadline exceeded"
 _NO_HOST: Final = re.compile(r"^(https?://)?(?=:\d)")
 """Matches up to the missing host of ``:2379``, which is this machine for Go's programs."""
@@ -108,6 +105,15 @@ class Settings(NamedTuple):
     response_bytes_max: int = 0
     """0 is no limit."""
 
+    def check_request(self, request: Message) -> None:
+        """Raise CallError if *request* exceeds its limit."""
+        _check_size(self.request_bytes_max, request, "trying to send")
+
+    def checked_response(self, response: M) -> M:
+        """Return *response*.  Raises CallError if it exceeds its limit."""
+        _check_size(self.response_bytes_max, response, "grpc: received")
+        return response
+
     def __repr__(self) -> str:
         """Omit the password."""
         return f"Settings(endpoints={self.endpoints}, user={self.user.partition(':')[0]!r}, ...)"
@@ -118,15 +124,10 @@ class CommandClient:
 
     def __init__(self, settings: Settings) -> None:
         """Connect on the first call.  Raises CommandError for invalid endpoints."""
-        if not settings.endpoints:
-            raise CommandError("at least one Endpoint is required in client config", EXIT_BAD_ARGUMENTS)
+        self._given = settings
         self._settings = client_settings(settings)
-        self._dial_timeout_s = settings.dial_timeout_s
-        self._request_bytes_max = settings.request_bytes_max
-        self._response_bytes_max = settings.response_bytes_max
         self._login = Login()
         self._caller: Caller | None = None
-        self._exchange: Exchange | None = None
 
     def __enter__(self) -> Self:
         return self
@@ -138,10 +139,10 @@ class CommandClient:
 
     def call(self, method: Method, request: Message) -> Any:  # of the method's type
         """Return the response to *request*.  Raises CallError."""
-        _within(self._request_bytes_max, request, "trying to send")
+        self._given.check_request(request)
         caller = self._connected()
         try:
-            return _within(self._response_bytes_max, caller.call(method.known, request), "grpc: received")
+            return self._given.checked_response(caller.call(method.known, request))
         except EtcdError as error:
             raise _failure(error) from error
 
@@ -160,38 +161,23 @@ class CommandClient:
 
         Set *last* for methods with a single request.  Other streams fail, as with etcdctl, if the member has no leader.
         """
-        _within(self._request_bytes_max, request, "trying to send")
+        self._given.check_request(request)
         caller, known = self._connected(), method.known._replace(needs_leader=not last)
         deadline_s = None if timeout_s is None else now() + timeout_s
         try:
             _, exchange = caller.open(known, request, caller.deadline(None), method.path, last=last)
-            self._exchange = exchange
             try:
                 while (answer := exchange.receive(deadline_s)) is not None:
-                    yield _within(self._response_bytes_max, method.response.FromString(answer), "grpc: received")
+                    yield self._given.checked_response(method.response.FromString(answer))
                 outcome = exchange.outcome
             finally:
-                self._exchange = None
                 exchange.cancel()
             if outcome.code:
                 raise error_of(outcome, method.path, repeatable=True)
         except TimeoutError as error:
-            raise CallError(_TIMED_OUT, may_pass=True) from error
+            raise CallError(_TIMED_OUT) from error
         except EtcdError as error:
             raise _failure(error) from error
-
-    def send(self, request: Message) -> None:
-        """Send a further *request* on the open stream, if there is one.  Can be called on any thread."""
-        exchange = self._exchange
-        if exchange is not None:
-            with suppress(EtcdError):  # the reader of the stream reports its end
-                exchange.send(request)
-
-    def switch_endpoint(self) -> None:
-        """Use the next endpoint from now on.  With a single endpoint, open a new connection."""
-        self.close()
-        first, *others = self._settings.endpoints
-        self._settings = self._settings._replace(endpoints=[*others, first])
 
     def close(self) -> None:
         """Close the connection.  The next call opens another one."""
@@ -202,29 +188,36 @@ class CommandClient:
     def _connected(self) -> Caller:
         """Return the connected caller.  Raises CallError if no endpoint responds."""
         if self._caller is None:
-            _check_files(self._settings)
             self._caller = Caller(self._settings, self._login)
-        caller = self._caller
-        try:
-            caller.connect(now() + self._dial_timeout_s, "connect")
-        except Unavailable as error:
-            tried = "; ".join(f"{endpoint}: {reason}" for endpoint, reason in error.reasons.items())
-            raise CallError(f"{_TIMED_OUT}: no endpoint can be reached ({tried})", may_pass=error.may_pass) from error
-        except EtcdError as error:
-            raise CallError(error_text(error), EXIT_BAD_CONNECTION) from error
-        return caller
+        connect(self._caller, self._given.dial_timeout_s)
+        return self._caller
 
 
-def _within(bytes_max: int, message: Message, action: str) -> Message:
-    """Return *message*.  Raises CallError, with grpc-go's text, if it exceeds a limit other than 0."""
+def connect(caller: Caller, timeout_s: float) -> None:
+    """Connect and log in, unless that has happened.  Raises CommandError with etcdctl's text and exit code."""
+    if caller.line is not None:
+        return
+    _check_files(caller.settings)
+    try:
+        caller.connect(now() + timeout_s, "connect")
+    except Unavailable as error:
+        tried = "; ".join(f"{endpoint}: {reason}" for endpoint, reason in error.reasons.items())
+        raise CallError(f"{_TIMED_OUT}: no endpoint can be reached ({tried})", may_pass=error.may_pass) from error
+    except EtcdError as error:
+        raise CallError(error_text(error), EXIT_BAD_CONNECTION) from error
+
+
+def _check_size(bytes_max: int, message: Message, action: str) -> None:
+    """Raise CallError, with grpc-go's text, if *message* exceeds a limit other than 0."""
     if bytes_max and (size := message.ByteSize()) > bytes_max:
         text = f"{action} message larger than max ({size} vs. {bytes_max})"
         raise CallError(f"rpc error: code = ResourceExhausted desc = {text}")
-    return message
 
 
 def client_settings(settings: Settings) -> ClientSettings:
     """Return *settings* in the client library's type.  Raises CommandError for invalid endpoints."""
+    if not settings.endpoints:
+        raise CommandError("at least one Endpoint is required in client config", EXIT_BAD_ARGUMENTS)
     name, _, password = settings.user.partition(":")
     if settings.password:
         name, password = settings.user, settings.password
@@ -291,7 +284,7 @@ def ask_password(prompt: str = "Password: ", instead: str = "--password") -> str
 
 
 def _failure(error: EtcdError) -> CallError:
-    return CallError(error_text(error), may_pass=error.code in MAY_PASS)
+    return CallError(error_text(error))
 
 
 def error_text(error: EtcdError) -> str:

@@ -24,6 +24,6 @@ class CallError(CommandError):
     """A member rejected a call, or none responded."""
 
     def __init__(self, text: str, exit_code: int = EXIT_FAILED, *, may_pass: bool = False) -> None:
-        """Set *may_pass* if a retry, or another member, may succeed."""
+        """Set *may_pass* if no endpoint could be reached, but a later attempt may succeed."""
         super().__init__(text, exit_code)
         self.may_pass = may_pass

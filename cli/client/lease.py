@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import time
+from contextlib import suppress
+from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client import connection
@@ -13,6 +14,7 @@ from actcd.cli.client.options import GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.tools.commands import Command, Word, switch
 from actcd.cli.tools.output import put_line
+from actcd.client.errors import LeaseNotFound
 from actcd.proto.rpc_pb2 import (
     LeaseGrantRequest,
     LeaseKeepAliveRequest,
@@ -21,13 +23,14 @@ from actcd.proto.rpc_pb2 import (
     LeaseRevokeRequest,
     LeaseTimeToLiveRequest,
 )
+from actcd.waiting import wait_interruptibly
 
 if TYPE_CHECKING:
-    from actcd.cli.client.connection import CommandClient
+    from actcd.cli.client.printing import PrintOptions
     from actcd.cli.tools.commands import Invocation
 
-KEEP_ALIVES_PER_TTL: Final = 3
-RETRY_S: Final = 0.5
+_UNPRINTED_MAX: Final = 1000
+"""Renewals that wait while standard output is blocked.  Further ones are made, but not printed."""
 
 _LEASE: Final = (Word("LEASE_ID", "The lease, in hexadecimal"),)
 _KEYS = switch("keys", "Print the attached keys, too")
@@ -70,40 +73,41 @@ def _time_to_live(given: Invocation) -> None:
 
 def _keep_alive(given: Invocation) -> None:
     options, lease_id = print_options(given), _lease_id(given)
-    with client_of(given) as client:
-        renewed = _renew(client, lease_id)
-        if given[_ONCE] and renewed.TTL <= 0:
+    if given[_ONCE]:
+        with client_of(given) as client:
+            renewed = client.call(connection.LEASE_KEEP_ALIVE, LeaseKeepAliveRequest(ID=lease_id))
+        if renewed.TTL <= 0:
             raise CommandError("etcdserver: requested lease not found", EXIT_BAD_CONNECTION)
-        while renewed.TTL > 0:
-            print_response(renewed, options)
-            if given[_ONCE]:
-                return
-            time.sleep(renewed.TTL / KEEP_ALIVES_PER_TTL)
-            renewed = renew_patiently(client, lease_id, renewed.TTL * (1 - 1 / KEEP_ALIVES_PER_TTL))
+        print_response(renewed, options)
+        return
+    if lease_id:  # no lease has the id 0, for which the client would grant one
+        _print_renewals(given, lease_id, options)
     if options.how == "simple":
         put_line(f"lease {lease_id:016x} expired or revoked.")
 
 
-def _renew(client: CommandClient, lease_id: int) -> LeaseKeepAliveResponse:
-    """Renew the lease.  The TTL of the response is 0 if the lease does not exist.  Raises CallError."""
-    renewed: LeaseKeepAliveResponse = client.call(connection.LEASE_KEEP_ALIVE, LeaseKeepAliveRequest(ID=lease_id))
-    return renewed
+def _print_renewals(given: Invocation, lease_id: int, options: PrintOptions) -> None:
+    """Renew the lease until it is lost."""
+    from actcd.cli.client.lasting import LastingClient, lasting_settings  # the other commands start without it
 
+    renewals: SimpleQueue[LeaseKeepAliveResponse | None] = SimpleQueue()
 
-def renew_patiently(client: CommandClient, lease_id: int, left_s: float) -> LeaseKeepAliveResponse:
-    """Renew the lease, if necessary at other members, for as long as it may still exist:
+    def add(renewed: LeaseKeepAliveResponse) -> None:
+        if renewals.qsize() < _UNPRINTED_MAX:
+            renewals.put(renewed)
 
-    *left_s*.  Raises CallError.
-    """
-    deadline_s = time.monotonic() + left_s
-    while True:
+    with LastingClient(lasting_settings(given)) as client, suppress(LeaseNotFound):
+        connections = client.connections
+        client.settings.check_request(LeaseKeepAliveRequest(ID=lease_id))
+        connection.connect(connections.calls, client.settings.dial_timeout_s)
+        connections.renewer.on_renewed = add
+        lease = connections.lease(0, lambda: renewals.put(None), lease_id)
         try:
-            return _renew(client, lease_id)
-        except CallError as error:
-            if not error.may_pass or time.monotonic() > deadline_s:
-                raise
-            client.switch_endpoint()
-            time.sleep(RETRY_S)
+            lease.start()
+            while (renewed := wait_interruptibly(renewals.get, Empty)) is not None:
+                print_response(client.settings.checked_response(renewed), options)
+        finally:
+            lease.abandon()  # otherwise the end of the client would revoke it
 
 
 LEASE = Command(

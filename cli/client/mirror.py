@@ -2,20 +2,30 @@
 
 from __future__ import annotations
 
+import math
 import os
 import sys
 import time
+from contextlib import closing, suppress
+from functools import partial
 from itertools import groupby
 from threading import Thread
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client.connection import RANGE, TXN, CommandClient, Settings, password_of
-from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
-from actcd.cli.client.kv import FROM_KEY
-from actcd.cli.client.options import GLOBAL, settings_of
-from actcd.cli.client.watch import events, why_canceled
+from actcd.cli.client.connection import Settings, password_of
+from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CallError, CommandError
+from actcd.cli.client.lasting import LastingClient, lasting_settings
+from actcd.cli.client.options import GLOBAL
+from actcd.cli.client.read_ahead import READ_AHEAD_BYTES_MAX, ReadAhead
+from actcd.cli.client.watch import why_ended
 from actcd.cli.tools.commands import Command, Word, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
+from actcd.client.blocking.response_watch import ResponseWatch
+from actcd.client.blocking.retries import Retries
+from actcd.client.cursor import Watched
+from actcd.client.errors import EtcdError
+from actcd.client.items import interval
+from actcd.client.methods import RANGE, REPEATABLE_TXN
 from actcd.proto.kv_pb2 import Event
 from actcd.proto.rpc_pb2 import (
     DeleteRangeRequest,
@@ -23,9 +33,8 @@ from actcd.proto.rpc_pb2 import (
     RangeRequest,
     RequestOp,
     TxnRequest,
-    WatchCreateRequest,
+    WatchResponse,
 )
-from actcd.proxy.grpcproxy.namespace import prefix_end
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -59,6 +68,9 @@ def _destination(given: Invocation, like: Settings) -> Settings:
         password=password_of(given[_USER], given[_PASSWORD], "Destination Password: ", "--dest-password"),
         dial_timeout_s=like.dial_timeout_s,
         command_timeout_s=like.command_timeout_s,
+        keepalive_time_s=like.keepalive_time_s,
+        # There is no other endpoint, and waiting for a write is safer than repeating it.
+        keepalive_timeout_s=max(like.keepalive_timeout_s, like.command_timeout_s),
         proxy_from_environment=like.proxy_from_environment,
     )
 
@@ -77,35 +89,50 @@ def _mirror(given: Invocation) -> None:
             sys.stdout.flush()
 
     Thread(target=tell, daemon=True).start()
-    settings = settings_of(given)
-    with CommandClient(settings) as source, CommandClient(_destination(given, settings)) as destination:
-        for changes in _changes(source, prefix, given[_REVISION]):
-            written = [_written(each, there + each.kv.key.removeprefix(prefix)) for each in changes]
-            for at in range(0, len(written), most):
-                destination.call(TXN, TxnRequest(success=written[at : at + most]))
-            count += len(changes)
+    settings = lasting_settings(given)
+    with LastingClient(settings) as source, LastingClient(_destination(given, settings)) as destination:
+        source.connect(source.connections.calls)
+        writer = destination.connections.calls
+        with suppress(CallError):  # the destination may start later, before the first change
+            destination.connect(writer)
+        retries = Retries(writer, "the write to the destination")
+        with closing(ReadAhead(_responses(source, prefix, given[_REVISION]), source.connections.workers)) as responses:
+            for response in responses:
+                destination.connect(writer)
+                for _, changes in groupby(response.events, lambda event: event.kv.mod_revision):
+                    written = [_written(each, there + each.kv.key.removeprefix(prefix)) for each in changes]
+                    for at in range(0, len(written), most):  # a repeated write leaves the same values
+                        retries.persist(
+                            partial(writer.call, REPEATABLE_TXN, TxnRequest(success=written[at : at + most]))
+                        )
+                    count += len(written)
 
 
-def _changes(source: CommandClient, prefix: bytes, revision: int) -> Iterator[list[Event]]:
-    """Yield the existing keys one by one, and then the events of each revision, without end.
+def _responses(source: LastingClient, prefix: bytes, revision: int) -> Iterator[WatchResponse]:
+    """Yield a response for each existing key, and then those of a watch.
 
-    With *revision* 2 or more, yield only the events from that revision on.  Raises CommandError.
+    With *revision* 2 or more, yield only the events from that revision on.  Raises CommandError and EtcdError.
     """
-    key, end = (prefix, prefix_end(prefix)) if prefix else (b"\0", FROM_KEY)
+    key, end = interval(None, prefix)
+    connections, checked = source.connections, source.settings.checked_response
+    retries = Retries(connections.calls, "the read of the source")
+    request = RangeRequest(key=key, range_end=end, limit=_KEYS_PER_READ)
+    source.settings.check_request(request)
     if revision < 2:
-        request = RangeRequest(key=key, range_end=end, limit=_KEYS_PER_READ)
         more = True
-        while more:
-            page = source.call(RANGE, request)
-            yield from ([Event(kv=kv)] for kv in page.kvs)
+        while more:  # without a timeout, because a page can have a gigabyte
+            page = checked(retries.persist(partial(connections.call, RANGE, request, timeout_s=math.inf)))
+            yield from (WatchResponse(events=[Event(kv=kv)]) for kv in page.kvs)
             request.revision = request.revision or page.header.revision
             if more := page.more:
                 request.key = page.kvs[-1].key + b"\0"
         revision = request.revision + 1
-    for answer in events(source, WatchCreateRequest(key=key, range_end=end, start_revision=revision)):
-        if answer.canceled:
-            raise CommandError(why_canceled(answer))
-        yield from (list(changes) for _, changes in groupby(answer.events, lambda event: event.kv.mod_revision))
+    watch = ResponseWatch(connections, Watched(key, end), revision)
+    try:
+        retries.persist(watch.start)
+        yield from map(checked, watch)
+    except EtcdError as error:
+        raise CommandError(why_ended(watch, error)) from error
 
 
 def _written(event: Event, key: bytes) -> RequestOp:
@@ -117,7 +144,10 @@ def _written(event: Event, key: bytes) -> RequestOp:
 MAKE_MIRROR = Command(
     "make-mirror",
     "Copy keys and their later changes to another cluster, until the command is interrupted.\n\nThe copies have no "
-    "leases. The number of written changes is printed every 30 seconds.",
+    "leases. The number of written changes is printed every 30 seconds. The command waits while either cluster is "
+    f"unavailable, and reads up to {READ_AHEAD_BYTES_MAX >> 20} MiB ahead of the destination.\n\nA mirror that starts "
+    "again copies the existing keys, so the destination keeps keys that were deleted meanwhile. Remove them there, "
+    "or continue with --rev.",
     _mirror,
     (Word("DESTINATION", "A member of the other cluster, HOST:PORT"),),
     (

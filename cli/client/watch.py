@@ -6,31 +6,35 @@ import os
 import shlex
 import subprocess
 import sys
-import time
+from contextlib import closing
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from threading import Lock
+from typing import TYPE_CHECKING, Final, NoReturn
 
-from actcd.cli.client import connection
+from actcd.cli.client.connection import error_text
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CallError, CommandError
 from actcd.cli.client.kv import FROM_KEY_ON, PREFIX, PREVIOUS, REVISION, key_range
-from actcd.cli.client.options import GLOBAL, client_of, print_options
+from actcd.cli.client.lasting import LastingClient, is_etcdctl, lasting_settings, report
+from actcd.cli.client.options import GLOBAL, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.client.quoting import quote
+from actcd.cli.client.read_ahead import READ_AHEAD_BYTES_MAX, ReadAhead
 from actcd.cli.client.watch_session import run_session
 from actcd.cli.tools.commands import Command, Word, switch
 from actcd.cli.tools.output import put_line
-from actcd.core.watch_position import WatchPosition
-from actcd.proto.rpc_pb2 import WatchCreateRequest, WatchRequest
+from actcd.client.blocking.response_watch import ResponseWatch
+from actcd.client.cursor import Cursor, Watched
+from actcd.client.errors import EtcdError, HistoryLost
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
 
-    from actcd.cli.client.connection import CommandClient
     from actcd.cli.tools.commands import Invocation
     from actcd.proto.rpc_pb2 import WatchResponse
 
-RETRY_S: Final = 0.5
 _COMPACTED: Final = "etcdserver: mvcc: required revision has been compacted"
+_PRINTING: Final = Lock()
+"""Keeps the lines of a response together when several watches print."""
 KEY_VARIABLE: Final = "ETCDCTL_WATCH_KEY"
 END_VARIABLE: Final = "ETCDCTL_WATCH_RANGE_END"
 _INTERACTIVE = replace(switch("interactive", "Read watches from standard input, one a line"), short="i")
@@ -38,35 +42,62 @@ _PROGRESS = switch("progress-notify", "Print progress notifications with the cur
 
 
 def _watch(given: Invocation) -> None:
-    if given[_INTERACTIVE]:
-        run_session(given, replace(WATCH, shared=()), _follow)
-    with client_of(given) as client:
-        _follow(given, client)
-
-
-def _follow(given: Invocation, client: CommandClient) -> None:
-    options = print_options(given)
-    given = with_words(given, os.environ)
-    key, end = key_range(given)
-    create = WatchCreateRequest(
-        key=key,
-        range_end=end,
-        start_revision=given[REVISION],
-        prev_kv=given[PREVIOUS],
-        progress_notify=given[_PROGRESS],
-    )
-    for answer in events(client, create):
-        if answer.canceled:
-            sys.stderr.write(f"watch was canceled ({why_canceled(answer)})\n")
-            break
-        if answer.events:
-            print_response(answer, options)
-            if given.program:
-                _run_for_each(answer, given.program)
+    with LastingClient(lasting_settings(given)) as client:
+        if given[_INTERACTIVE]:
+            run_session(
+                replace(WATCH, shared=()),
+                lambda line: PrintedWatch(line.with_defaults(given), client),
+                client.connections.workers,
+            )
         else:
-            put_line(f"progress notify: {answer.header.revision}")
-            sys.stdout.flush()
-    raise CommandError("watch is canceled by the server", EXIT_INTERRUPTED)
+            PrintedWatch(given, client).follow()
+
+
+class PrintedWatch:
+    """The watch of a command line.  Its methods raise CommandError."""
+
+    def __init__(self, given: Invocation, client: LastingClient) -> None:
+        """Create the watch at a member."""
+        self._client, self._options, self._program = client, print_options(given), given.program
+        self._stdin = subprocess.DEVNULL if is_etcdctl() or given[_INTERACTIVE] else None
+        key, end = key_range(with_words(given, os.environ))
+        watched = Watched(key or b"\0", end, given[PREVIOUS])
+        client.settings.check_request(Cursor(watched, given[REVISION]).request())
+        self.watch = ResponseWatch(client.connections, watched, given[REVISION], with_notifications=given[_PROGRESS])
+        client.connect(client.connections.watches)
+        try:
+            self.watch.start()
+        except EtcdError as error:
+            self._fail(error)
+
+    def follow(self) -> None:
+        """Print the responses, and run the program for each event, until the client is closed."""
+        try:
+            with self.watch, closing(ReadAhead(self.watch, self._client.connections.workers)) as responses:
+                for response in responses:
+                    self._print(response)
+                    if self._program:
+                        _run_for_each(response, self._program, self._stdin)
+        except EtcdError as error:
+            self._fail(error)
+
+    def _print(self, response: WatchResponse) -> None:
+        response.watch_id = 0  # etcdctl omits it
+        self._client.settings.checked_response(response)
+        with _PRINTING:
+            if not (response.events or response.canceled):
+                put_line(f"progress notify: {response.header.revision}")
+                sys.stdout.flush()
+            print_response(response, self._options)
+
+    def _fail(self, error: EtcdError) -> NoReturn:
+        cancellation = self.watch.cancellation
+        if cancellation is None and not isinstance(error, HistoryLost):
+            raise CallError(error_text(error)) from error
+        report(f"watch was canceled ({why_ended(self.watch, error)})")
+        if cancellation is not None:
+            self._print(cancellation)
+        raise CommandError("watch is canceled by the server", EXIT_INTERRUPTED) from error
 
 
 def with_words(given: Invocation, environ: Mapping[str, str]) -> Invocation:
@@ -79,12 +110,14 @@ def with_words(given: Invocation, environ: Mapping[str, str]) -> Invocation:
     return given if given.words else given.with_words((key, end) if end else (key,))
 
 
-def why_canceled(answer: WatchResponse) -> str:
-    """Return the reason in the last response of a watcher."""
-    return _COMPACTED if answer.compact_revision else answer.cancel_reason
+def why_ended(watch: ResponseWatch, error: EtcdError) -> str:
+    """Return etcdctl's text for the *error* that *watch* has raised."""
+    if watch.cancellation is None:
+        return error_text(error)
+    return _COMPACTED if watch.cancellation.compact_revision else watch.cancellation.cancel_reason
 
 
-def _run_for_each(answer: WatchResponse, program: Sequence[str]) -> None:
+def _run_for_each(answer: WatchResponse, program: Sequence[str], stdin: int | None) -> None:
     """Run *program* for each event of *answer*, one after the other.  Raises CommandError if it fails."""
     for event in answer.events:
         told = {
@@ -94,39 +127,15 @@ def _run_for_each(answer: WatchResponse, program: Sequence[str]) -> None:
             "ETCD_WATCH_VALUE": quote(event.kv.value),
         }
         try:
-            subprocess.run(program, env={**os.environ, **told}, check=True)  # noqa: S603 - chosen by the user
+            subprocess.run(program, env={**os.environ, **told}, stdin=stdin, close_fds=False, check=True)  # noqa: S603 - chosen by the user
         except (OSError, subprocess.CalledProcessError) as error:
             raise CommandError(f"command {shlex.join(program)} error ({error})") from error
-
-
-def events(client: CommandClient, create: WatchCreateRequest) -> Iterator[WatchResponse]:
-    """Yield the responses of a watcher, over any number of streams.  The last one cancels it.
-
-    Raises CallError if no member is reachable at the start, or later for errors that a retry cannot solve.
-    """
-    created, position = False, WatchPosition(create.start_revision)
-    while True:
-        try:
-            for answer in client.stream(connection.WATCH, WatchRequest(create_request=create)):
-                if answer.created and not answer.canceled:
-                    created = True
-                else:
-                    yield answer
-                if answer.canceled:
-                    return
-                position.take(answer)
-                create.start_revision = position.next_revision
-        except CallError as error:
-            if not (created and error.may_pass):
-                raise
-        client.switch_endpoint()
-        time.sleep(RETRY_S)
 
 
 WATCH = Command(
     "watch",
     "Print changes of a key or a range until the command is interrupted.\n\nStarts with the next change, or with the "
-    "revision --rev if that is not compacted.",
+    f"revision --rev if that is not compacted. Reads up to {READ_AHEAD_BYTES_MAX >> 20} MiB ahead of a slow program.",
     _watch,
     (
         Word("KEY", "The key, any text; if missing, ETCDCTL_WATCH_KEY and _RANGE_END have the range", optional=True),

@@ -4,63 +4,64 @@ from __future__ import annotations
 
 import os
 import sys
-from threading import Thread
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.errors import EXIT_INVALID_INPUT, CommandError
-from actcd.cli.client.options import client_of
+from actcd.cli.client.lasting import report
 from actcd.cli.client.quoting import QuotingError, split
 from actcd.cli.tools.commands import BadArguments, HelpWanted, read
 from actcd.cli.tools.output import put_line
-from actcd.proto.rpc_pb2 import WatchProgressRequest, WatchRequest
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.cli.client.connection import CommandClient
+    from actcd.cli.client.watch import PrintedWatch
     from actcd.cli.tools.commands import Command, Invocation
-
-    Follow = Callable[[Invocation, CommandClient], None]
+    from actcd.client.blocking.workers import Workers
 
 PROGRESS: Final = "progress"
 
 
-def run_session(given: Invocation, command: Command, follow: Follow) -> None:
-    """Read lines from standard input until its end, and *follow* each watch on a thread of its own.
+def run_session(command: Command, create: Callable[[Invocation], PrintedWatch], workers: Workers) -> None:
+    """Read lines from standard input until its end, and follow each watch on a thread of its own.
 
     A line is the word ``watch`` with the arguments of *command*, or ``progress``, which requests a notification
-    of each watch's progress.  Invalid lines are reported and skipped.
+    of each watch's progress.  Invalid lines are reported and skipped.  A watch exists before the next line is read.
     """
-    clients: list[CommandClient] = []
+    running: list[PrintedWatch] = []
     while raw := sys.stdin.buffer.readline():
         try:
             words = split(os.fsdecode(raw).strip())
             if words == [PROGRESS]:
-                for client in clients:
-                    client.send(WatchRequest(progress_request=WatchProgressRequest()))
+                _request_progress(running.copy())
             elif words[:1] == ["watch"]:
                 asked = read(command, words[1:])
                 if isinstance(asked, HelpWanted):
                     put_line(asked.text)
                 else:
-                    Thread(target=_reported, args=(follow, asked[1].with_defaults(given), clients), daemon=True).start()
+                    printed = create(asked[1])
+                    running.append(printed)
+                    workers.start(partial(_follow, printed, running), "watch")
             else:
-                _report(f"Invalid command {' '.join(words)} (watch and progress supported)")
+                report(f"Invalid command {' '.join(words)} (watch and progress supported)")
         except (BadArguments, CommandError, QuotingError) as error:
-            _report(f"Invalid command {os.fsdecode(raw).strip()} ({error})")
+            report(f"Invalid command {os.fsdecode(raw).strip()} ({error})")
         sys.stdout.flush()
     raise CommandError("error reading watch request line: EOF", EXIT_INVALID_INPUT)
 
 
-def _reported(follow: Follow, given: Invocation, clients: list[CommandClient]) -> None:
+def _request_progress(running: list[PrintedWatch]) -> None:
+    for each in running:
+        each.watch.expect_progress()
+    if running:
+        running[-1].watch.request_progress()  # all watches share one stream
+
+
+def _follow(printed: PrintedWatch, running: list[PrintedWatch]) -> None:
     try:
-        with client_of(given) as client:
-            clients.append(client)
-            follow(given, client)
+        printed.follow()
     except CommandError as error:
-        _report(str(error))
-
-
-def _report(text: str) -> None:
-    sys.stderr.write(f"{text}\n")
-    sys.stderr.flush()
+        report(str(error))
+    finally:
+        running.remove(printed)

@@ -10,12 +10,14 @@ from contextlib import closing
 import grpc
 import pytest
 
-from actcd.cli.client import watch
-from actcd.cli.client.connection import CommandClient, Settings
+from actcd.cli.client.connection import Settings
+from actcd.cli.client.lasting import LastingClient
+from actcd.client.blocking.response_watch import ResponseWatch
+from actcd.client.cursor import Watched
 from actcd.daemon.discovery.cancellation import StopToken
 from actcd.daemon.discovery.v3 import Secure, Service, V3Registry
 from actcd.proto.kv_pb2 import Event, KeyValue
-from actcd.proto.rpc_pb2 import ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse
+from actcd.proto.rpc_pb2 import ResponseHeader, WatchRequest, WatchResponse
 from actcd.proto.rpc_pb2_grpc import WatchServicer, add_WatchServicer_to_server
 
 pytestmark = pytest.mark.e2e
@@ -51,13 +53,12 @@ def endpoint() -> Iterator[str]:
         server.stop(None).wait()
 
 
-def test_watchers_of_commands_resume(endpoint: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """This watcher is used by `actcd watch`, `make-mirror`, `lock` and `elect`."""
-    monkeypatch.setattr(watch, "RETRY_S", 0.0)
+def test_watchers_of_commands_resume(endpoint: str) -> None:
+    """This watcher is used by `actcd watch`, `make-mirror` and `elect --listen`."""
     received: list[int] = []
     with (
-        CommandClient(Settings((endpoint,))) as client,
-        closing(watch.events(client, WatchCreateRequest(start_revision=2))) as responses,
+        LastingClient(Settings((endpoint,))) as client,
+        ResponseWatch(client.connections, Watched(b"k", b"l"), 2) as responses,
     ):
         while NEWEST not in received:
             received += [event.kv.mod_revision for event in next(responses).events]

@@ -220,7 +220,7 @@ def test_a_start_loads_only_the_client() -> None:
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     heavy = (
         *("yaml", "structlog", "plyvel", "cryptography", "pykka", "actcd.config.schema", "actcd.core", "actcd.net"),
-        *("actcd.services", "actcd.cli.client.lease"),
+        *("actcd.services", "actcd.cli.client.lease", "actcd.client.blocking.connections"),
     )
     light = {
         "actcd.core.secret",

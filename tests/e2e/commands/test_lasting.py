@@ -1,0 +1,281 @@
+"""`lock`, `elect`, `watch`, `lease keep-alive` and `make-mirror`: losses, compactions, and scripts for etcdctl.
+
+python_client/test_passing_trouble.py has these commands under faults.
+"""
+
+import json
+import os
+import shlex
+import signal
+import subprocess
+import sys
+import time
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from actcd import Client
+from tests.e2e import releases
+from tests.e2e.commands.background import PATIENCE_S, Backgrounds
+from tests.e2e.harness import Server, actcd, running
+from tests.e2e.python_client.balancers import Relay
+from tests.support.samples import sampled
+
+pytestmark = pytest.mark.e2e
+
+WAITS = ("--", "sh", "-c", "echo $ETCD_LOCK_KEY; read line; echo done")
+"""A program that runs until it gets a line."""
+
+
+@pytest.fixture
+def member(tmp_path):
+    with running(Server(actcd(), tmp_path / "member", {"unsafe-no-fsync": True})) as started:
+        yield started
+
+
+@pytest.fixture
+def client(member):
+    with Client(member.endpoint, timeout=PATIENCE_S) as made:
+        yield made
+
+
+@pytest.fixture
+def start(member, tmp_path, monkeypatch):
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", member.endpoint)
+    monkeypatch.setenv("ETCDCTL_DIAL_TIMEOUT", "30s")
+    with Backgrounds(tmp_path) as backgrounds:
+        yield backgrounds
+
+
+@pytest.fixture
+def our_etcdctl(tmp_path):
+    link = tmp_path / "etcdctl"
+    link.symlink_to(Path(sys.executable).with_name("actcd"))
+    return link
+
+
+def holding(start, *flags):
+    """Return a `lock` whose program runs, and its key."""
+    command = start("lock", "job", *flags, *WAITS)
+    command.wait_for(lambda: command.lines, "the program runs")
+    return command, command.lines[0]
+
+
+def wait_for_watchers(command, member, count):
+    command.wait_for(lambda: member.metric("etcd_debugging_mvcc_watcher_total") == count, "the watch exists")
+
+
+@pytest.mark.parametrize("stops", [False, True])
+@pytest.mark.parametrize("loss", sampled(["revoked", "deleted", "outage"], "revoked"))
+def test_a_loss_is_reported_while_the_program_runs(loss, stops, start, member, client):
+    """A deleted key alone leaves the exit code, because a program may release its lock in that way."""
+    command, key = holding(start, f"--ttl={8 if loss == 'outage' else 1000}", f"--stop-on-loss={stops}".lower())
+    lease_id = client.get(key).lease
+    {"revoked": partial(client.revoke_lease, lease_id), "deleted": partial(client.delete, key), "outage": member.kill}[
+        loss
+    ]()
+    command.wait_for(lambda: f"Warning: the lock {key} is lost" in command.errors, "the warning")
+    if stops:
+        assert (command.exit_code(), command.lines) == (255, [key])
+    else:
+        command.type("\n")
+        assert (command.exit_code(), command.lines) == (0 if loss == "deleted" else 1, [key, "done"])
+
+
+def test_the_revision_of_a_lock_is_that_of_its_acquisition(start, client):
+    client.put("job/holder", "")
+    command = start("lock", "job", "--", "sh", "-c", "echo $ETCD_LOCK_REV")
+    command.wait_for(lambda: client.count(prefix="job/") == 2, "the command waits")
+    revision = client.put("other", "") + 1
+    client.delete("job/holder")
+    assert (command.exit_code(), command.lines) == (0, [str(revision)])
+
+
+@pytest.mark.extended
+def test_a_waiter_queues_again_after_an_outage_but_not_after_a_revocation(start, member, client):
+    client.put("job/holder", "")
+    command = start("lock", "job", "--ttl=8", "echo", "served")
+    wait_for_watchers(command, member, 1)
+    before = {item.lease for item in client.range(prefix="job/")}
+
+    def new_leases():
+        return {item.lease for item in client.range(prefix="job/")} - before
+
+    member.kill()
+    time.sleep(9)
+    member.start()
+    command.wait_for(new_leases, "the command queues again")
+    client.revoke_lease(*new_leases())
+    assert (command.exit_code(), command.lines, command.errors) == (1, [], "Error: session expired\n")
+
+
+@pytest.mark.extended
+def test_a_lock_is_released_after_the_outage_in_which_its_program_ends(start, member, client):
+    command, key = holding(start, "--ttl=1000")
+    member.kill()
+    command.type("\n")
+    time.sleep(5)
+    member.start()
+    assert (command.exit_code(), client.get(key)) == (0, None)
+
+
+@pytest.mark.extended
+def test_a_signal_ends_a_lock_that_cannot_be_released(start, member):
+    command, _ = holding(start, "--ttl=1000")
+    member.kill()
+    command.process.terminate()
+    assert command.exit_code() == 255
+
+
+@pytest.mark.parametrize("how", ["simple", "table"])
+def test_keep_alive_leaves_its_lease_after_a_signal_or_an_error(how, start, client):
+    lease_id = client.grant_lease(1000)
+    command = start("lease", "keep-alive", f"{lease_id:x}", "-w", how)
+    if how == "simple":
+        command.wait_for(lambda: command.lines, "the first renewal")
+        command.process.terminate()
+    assert command.exit_code() == (-signal.SIGTERM if how == "simple" else 4)
+    assert client.lease_info(lease_id) is not None
+
+
+def test_a_listener_prints_a_brief_leader_and_outlasts_a_compaction(start, member, client):
+    command = start("elect", "--listen", "office")
+    wait_for_watchers(command, member, 1)
+    command.process.send_signal(signal.SIGSTOP)
+    client.put("office/1", "ann")
+    client.put("office/2", "bob")
+    client.delete("office/1")
+    command.process.send_signal(signal.SIGCONT)
+    command.wait_for_line("bob")
+    command.process.send_signal(signal.SIGSTOP)
+    member.kill()
+    member.start()
+    client.delete("office/2")
+    client.compact(client.put("office/3", "cy"), physical=True)
+    command.process.send_signal(signal.SIGCONT)
+    command.wait_for_line("cy")
+    assert command.lines[1::2] == ["ann", "bob", "cy"]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("reader", ["watch", "mirror", "first copy"])
+def test_a_slow_reader_gets_all_changes_although_the_source_compacts(reader, start, member, client, tmp_path):
+    count, size_bytes = (300, 100_000) if reader == "watch" else (1500, 20_000)
+    go = tmp_path / "go"
+
+    def write():
+        for number in range(count):
+            client.put(f"from/{number}", "x" * size_bytes)
+
+    with closing(Relay(member)) as relay:
+        relay.delay_s = 1
+        if reader == "first copy":
+            write()
+        if reader == "watch":
+            command = start(
+                "watch", "--prefix", "from/", "--", "sh", "-c", f"until [ -e {go} ]; do sleep 1; done; echo >> {go}"
+            )
+        else:
+            command = start("make-mirror", "--prefix=from/", "--dest-prefix=to/", relay.endpoint)
+        wait_for_watchers(command, member, 1)
+        if reader != "first copy":
+            write()
+        sent_bytes = partial(member.metric, "etcd_network_client_grpc_sent_bytes_total")
+        command.wait_for(lambda: sent_bytes() >= count * size_bytes, "all changes are read")
+        client.compact(client.put("other", ""), physical=True)
+        relay.delay_s = 0
+        go.touch()
+        command.wait_for(lambda: go.stat().st_size + client.count(prefix="to/") == count, "all changes arrive")
+
+
+@pytest.mark.extended
+def test_only_progress_that_was_asked_for_is_printed(start, member):
+    """The client also requests progress by itself, every 5 s."""
+    member.kill()
+    member.settings = {**member.settings, "watch-progress-notify-interval": "1s"}
+    member.start()
+    quiet, notified = start("watch", "a", "-wjson"), start("watch", "a", "--progress-notify", "-wjson")
+    wait_for_watchers(quiet, member, 2)
+    seen_count = len(notified.lines)
+    notified.wait_for(lambda: len(notified.lines) >= seen_count + 14, "seven notifications")
+    assert (quiet.lines, notified.lines[0]) == ([], "progress notify: 1")
+    assert json.loads(notified.lines[1])["Header"]["revision"] == 1
+
+
+def test_each_progress_line_is_answered_for_each_watch(start):
+    command = start("watch", "-i")
+    command.type("watch a\nwatch b\nprogress\nprogress\n")
+    command.wait_for(lambda: command.lines == ["progress notify: 1"] * 4, "four answers")
+
+
+@pytest.mark.extended
+def test_a_watch_ends_when_an_older_store_replaces_its_own(start, member, client, tmp_path):
+    command = start("watch", "a", f"--rev={client.put('a', 'seen')}")
+    command.wait_for_line("seen")
+    member.kill()
+    member.settings = {**member.settings, "data-dir": str(tmp_path / "empty")}
+    member.start()
+    assert command.exit_code() == 5
+    assert "an older one has taken its place" in command.errors
+
+
+@pytest.mark.extended
+def test_only_etcdctl_waits_for_its_first_connection(start, member, our_etcdctl, monkeypatch):
+    member.kill()
+    monkeypatch.setenv("ETCDCTL_DIAL_TIMEOUT", "1s")
+    assert start("lock", "job", "true").exit_code() == 1
+    command = start("lock", "job", "true", tool=[our_etcdctl])
+    command.wait_for(lambda: "still trying" in command.errors, "the warning")
+    member.start()
+    assert command.exit_code() == 0
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("flag", ["--max-request-bytes=1", "--max-recv-bytes=1"])
+def test_limits_of_messages_apply(flag, start, member, client):
+    client.put("office/1", "ann")
+    lines = ("lock a", "elect b me", "elect -l office", "watch office/1 --rev=1", f"make-mirror {member.endpoint}")
+    for line in (*lines, f"lease keep-alive {client.grant_lease(1000):x}"):
+        command = start(flag, *line.split())
+        assert (command.exit_code(), "message larger than max" in command.errors) == (1, True), line
+
+
+SCRIPTS = {
+    "lock-stdin": ('seq 2 | while read n; do etcdctl lock l -- sh -c "cat; echo round $n"; done', "round 1\nround 2\n"),
+    "lock-descriptors": ("etcdctl lock l cat <(echo text)", "text\n"),
+    "lock-ttl": (
+        "etcdctl lock --ttl=0 l -- sh -c 'etcdctl lease timetolive ${ETCD_LOCK_KEY#l/}' | grep -o TTL.60s",
+        "TTL(60s\n",
+    ),
+    "lock-fence": (
+        "etcdctl lock l -- sh -c "
+        + shlex.quote(r"""printf 'create("%s") > "0"\n\nput result 42\n\n\n' "$ETCD_LOCK_KEY" | etcdctl txn"""),
+        "SUCCESS\n\nOK\n",
+    ),
+    "watch-stdin": ("echo text | etcdctl watch k --rev=4 -- sh -c 'cat; false'", "PUT\nk\nv\n"),
+    "watch-descriptors": ("etcdctl watch k --rev=4 -- sh -c 'cat <&7; false' 7< <(echo text)", "PUT\nk\nv\ntext\n"),
+    "watch-compacted": (
+        "etcdctl watch k --rev=1 -w json | grep -o 'CompactRevision.*true'",
+        'CompactRevision":3,"Canceled":true\n',
+    ),
+    "watch-empty-range": ("etcdctl watch b a; echo $?", "5\n"),
+    "keep-alive-unknown": ("etcdctl lease keep-alive 7; echo $?", "lease 0000000000000007 expired or revoked.\n0\n"),
+}
+
+
+@pytest.mark.usefixtures("start")
+@pytest.mark.parametrize("tool", ["ours", pytest.param("real", marks=pytest.mark.reference)])
+@pytest.mark.parametrize("name", sampled(SCRIPTS, "lock-stdin", "lock-descriptors", "watch-compacted"))
+def test_scripts_print_the_same_as_with_etcdctl(name, tool, client, our_etcdctl):
+    for _ in range(3):
+        client.put("k", "v")
+    client.compact(3, physical=True)
+    script, expected = SCRIPTS[name]
+    folder = (our_etcdctl if tool == "ours" else Path(releases.tool("etcdctl"))).parent
+    environment = {**os.environ, "PATH": f"{folder}:{os.environ['PATH']}"}
+    done = subprocess.run(
+        ["bash", "-c", script], env=environment, capture_output=True, text=True, timeout=PATIENCE_S, check=False
+    )
+    assert done.stdout == expected, done.stderr
