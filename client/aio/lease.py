@@ -23,7 +23,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.client.aio.connections import Connections
+    from actcd.client.aio.watch import AsyncWatch
     from actcd.client.durations import Duration
+    from actcd.client.items import Event
 
 CHECK_S: Final = 1.0
 """Seconds between checks of a lease while its holder waits for an event."""
@@ -122,6 +124,11 @@ class AsyncLease(Startable):
             self._connections.renewer.remove(self._renewal)
 
 
+async def next_or_check(watch: AsyncWatch[Event], timeout_s: float) -> Event | None:
+    """Return the next event, or None after CHECK_S.  A watch that reconnects over a slow link gets more time."""
+    return await watch.next(min(timeout_s, max(CHECK_S, watch._grace_s)))  # noqa: SLF001 - not for programs
+
+
 async def wait_for_loss(connections: Connections, lease: AsyncLease, key: bytes) -> None:
     """Wait until *lease* has ended, its *key* is deleted, or the client is closed.  No error ends the wait."""
     retries = Retries(connections.calls, f"the check of {name_of(key)}")
@@ -134,7 +141,7 @@ async def wait_for_loss(connections: Connections, lease: AsyncLease, key: bytes)
                 async with connections.watch(Watched(key, without_puts=True), answer.header.revision + 1) as watch:
                     retries.reset()
                     while not lease.lost:
-                        if await watch.next(min(lease.remaining, CHECK_S)) is not None:
+                        if await next_or_check(watch, lease.remaining) is not None:
                             return
             except Compacted:
                 pass  # the read shows the result

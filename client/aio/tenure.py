@@ -6,7 +6,7 @@ import os
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
-from actcd.client.aio.lease import CHECK_S
+from actcd.client.aio.lease import next_or_check
 from actcd.client.aio.retries import Retries
 from actcd.client.conditions import Condition
 from actcd.client.cursor import Watched
@@ -243,7 +243,7 @@ class AsyncTenure:
                 watched = Watched(queue.rivals, prefix_end(queue.rivals), without_puts=True)
             async with connections.watch(watched, older.header.revision + 1) as watch:
                 try:
-                    while await watch.next(min(lease.remaining, connections.left_s, CHECK_S)) is None:
+                    while await next_or_check(watch, min(lease.remaining, connections.left_s)) is None:
                         lease.check()
                         if not (connections.left_s and is_wanted()):
                             return 0

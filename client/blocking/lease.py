@@ -24,7 +24,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.client.blocking.connections import Connections
+    from actcd.client.blocking.watch import Watch
     from actcd.client.durations import Duration
+    from actcd.client.items import Event
 
 CHECK_S: Final = 1.0
 """Seconds between checks of a lease while its holder waits for an event."""
@@ -123,6 +125,11 @@ class Lease(Startable):
             self._connections.renewer.remove(self._renewal)
 
 
+def next_or_check(watch: Watch[Event], timeout_s: float) -> Event | None:
+    """Return the next event, or None after CHECK_S.  A watch that reconnects over a slow link gets more time."""
+    return watch.next(min(timeout_s, max(CHECK_S, watch._grace_s)))  # noqa: SLF001 - not for programs
+
+
 def wait_for_loss(connections: Connections, lease: Lease, key: bytes) -> None:
     """Wait until *lease* has ended, its *key* is deleted, or the client is closed.  No error ends the wait."""
     retries = Retries(connections.calls, f"the check of {name_of(key)}")
@@ -135,7 +142,7 @@ def wait_for_loss(connections: Connections, lease: Lease, key: bytes) -> None:
                 with connections.watch(Watched(key, without_puts=True), answer.header.revision + 1) as watch:
                     retries.reset()
                     while not lease.lost:
-                        if watch.next(min(lease.remaining, CHECK_S)) is not None:
+                        if next_or_check(watch, lease.remaining) is not None:
                             return
             except Compacted:
                 pass  # the read shows the result

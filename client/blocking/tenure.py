@@ -7,7 +7,7 @@ import os
 from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
-from actcd.client.blocking.lease import CHECK_S
+from actcd.client.blocking.lease import next_or_check
 from actcd.client.blocking.retries import Retries
 from actcd.client.conditions import Condition
 from actcd.client.cursor import Watched
@@ -242,7 +242,7 @@ class Tenure:
                 watched = Watched(queue.rivals, prefix_end(queue.rivals), without_puts=True)
             with connections.watch(watched, older.header.revision + 1) as watch:
                 try:
-                    while watch.next(min(lease.remaining, connections.left_s, CHECK_S)) is None:
+                    while next_or_check(watch, min(lease.remaining, connections.left_s)) is None:
                         lease.check()
                         if not (connections.left_s and is_wanted()):
                             return 0
