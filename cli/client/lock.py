@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 
 SESSION_TTL_S: Final = 60
 """The TTL of `elect`, and of `lock --ttl=0`."""
-INTERRUPTED_RELEASE_S_MAX: Final = 3.0
-"""Seconds for the release after a signal."""
+INTERRUPTED_RELEASE_S_MAX: Final = 8.0
+"""Seconds for the release after a signal.  Docker kills a container after 10 s."""
 _EXPIRED: Final = "session expired"
 
 _TTL = number_option("ttl", "Seconds until the lock is released if this process dies; 0 means 60", 10)

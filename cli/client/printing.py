@@ -370,7 +370,7 @@ def _named(answer: Response, options: PrintOptions) -> object:
         case rpc_pb2.WatchResponse():
             return {
                 "Header": _message(answer.header),
-                "Events": [_message(event) for event in answer.events],
+                "Events": [_message(event) for event in answer.events] or None,
                 "CompactRevision": answer.compact_revision,
                 "Canceled": answer.canceled,
                 "Created": answer.created,

@@ -23,14 +23,15 @@ from actcd.cli.client.watch_session import run_session
 from actcd.cli.tools.commands import Command, Word, switch
 from actcd.cli.tools.output import put_line
 from actcd.client.blocking.response_watch import ResponseWatch
+from actcd.client.blocking.retries import Retries
 from actcd.client.cursor import Cursor, Watched
 from actcd.client.errors import EtcdError, HistoryLost
+from actcd.proto.rpc_pb2 import WatchResponse
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from actcd.cli.tools.commands import Invocation
-    from actcd.proto.rpc_pb2 import WatchResponse
 
 _COMPACTED: Final = "etcdserver: mvcc: required revision has been compacted"
 _PRINTING: Final = Lock()
@@ -66,7 +67,10 @@ class PrintedWatch:
         self.watch = ResponseWatch(client.connections, watched, given[REVISION], with_notifications=given[_PROGRESS])
         client.connect(client.connections.watches)
         try:
-            self.watch.start()
+            if given[_INTERACTIVE]:  # a line that is typed during an outage waits
+                Retries(client.connections.watches, "the new watch").persist(self.watch.start)
+            else:
+                self.watch.start()
         except EtcdError as error:
             self._fail(error)
 
@@ -95,8 +99,8 @@ class PrintedWatch:
         if cancellation is None and not isinstance(error, HistoryLost):
             raise CallError(error_text(error)) from error
         report(f"watch was canceled ({why_ended(self.watch, error)})")
-        if cancellation is not None:
-            self._print(cancellation)
+        if cancellation is not None:  # etcdctl prints the details only of a compaction
+            self._print(cancellation if cancellation.compact_revision else WatchResponse(canceled=True))
         raise CommandError("watch is canceled by the server", EXIT_INTERRUPTED) from error
 
 

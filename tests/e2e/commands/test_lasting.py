@@ -21,6 +21,7 @@ from tests.e2e import releases
 from tests.e2e.commands.background import PATIENCE_S, Backgrounds
 from tests.e2e.harness import Server, actcd, running
 from tests.e2e.python_client.balancers import Relay
+from tests.support.linux import needs_linux
 from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
@@ -242,6 +243,22 @@ def test_limits_of_messages_apply(flag, start, member, client):
         assert (command.exit_code(), "message larger than max" in command.errors) == (1, True), line
 
 
+@needs_linux
+def test_a_broken_socket_raises_no_sigpipe(member):
+    """Commands let that signal end them, for the sake of closed pipes."""
+    program = f"""
+import signal, socket
+from actcd import Client
+from actcd.proto.rpc_pb2 import LeaseKeepAliveRequest
+signal.signal(signal.SIGPIPE, signal.SIG_DFL)
+client = Client("{member.endpoint}", timeout={PATIENCE_S})
+stream = client.stream("LeaseKeepAlive", LeaseKeepAliveRequest())
+client._caller.line.channel._socket.shutdown(socket.SHUT_WR)
+stream.send(LeaseKeepAliveRequest())
+"""
+    assert subprocess.run([sys.executable, "-c", program], timeout=PATIENCE_S, check=False).returncode == 0
+
+
 SCRIPTS = {
     "lock-stdin": ('seq 2 | while read n; do etcdctl lock l -- sh -c "cat; echo round $n"; done', "round 1\nround 2\n"),
     "lock-descriptors": ("etcdctl lock l cat <(echo text)", "text\n"),
@@ -257,8 +274,8 @@ SCRIPTS = {
     "watch-stdin": ("echo text | etcdctl watch k --rev=4 -- sh -c 'cat; false'", "PUT\nk\nv\n"),
     "watch-descriptors": ("etcdctl watch k --rev=4 -- sh -c 'cat <&7; false' 7< <(echo text)", "PUT\nk\nv\ntext\n"),
     "watch-compacted": (
-        "etcdctl watch k --rev=1 -w json | grep -o 'CompactRevision.*true'",
-        'CompactRevision":3,"Canceled":true\n',
+        "etcdctl watch k --rev=1 -w json | grep -o 'Events.*true'",
+        'Events":null,"CompactRevision":3,"Canceled":true\n',
     ),
     "watch-empty-range": ("etcdctl watch b a; echo $?", "5\n"),
     "keep-alive-unknown": ("etcdctl lease keep-alive 7; echo $?", "lease 0000000000000007 expired or revoked.\n0\n"),
