@@ -193,6 +193,9 @@ sim-archive: $(VENV)/dev.stamp ## archives of wiped, restored and copied stores,
 nemesis: compiled ## clusters of processes under kills, pauses, partitions and full disks, for MINUTES
 	$(BIN)/python -m tests.nemesis --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED),--from $(FROM)) $(if $(PROGRAMS),--programs $(PROGRAMS))
 
+nemesis-locks: compiled ## three `actcd lock` commands compete under the same faults, for MINUTES
+	$(BIN)/python -m tests.nemesis.locks --minutes $(or $(MINUTES),5) --seed $(or $(SEED),$(FROM))
+
 # MEMBERS_PYTHON is the interpreter of another installation of actcd, which then runs the members.
 age: compiled ## three members under the highest churn, for MINUTES: nothing may go on growing
 	$(BIN)/python -m tests.age --minutes $(or $(MINUTES),10) --seed $(or $(SEED),$(FROM)) $(if $(MEMBERS_PYTHON),--python $(MEMBERS_PYTHON))

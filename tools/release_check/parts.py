@@ -50,6 +50,7 @@ PARTS: Final = (
     Part("nemesis-threads", f"nemesis {THREADS}", 1, ("MINUTES", 2)),
     Part("nemesis-etcd", "nemesis PROGRAMS=actcd,actcd,etcd-3.7", 1, ("MINUTES", 1), ETCD),
     Part("nemesis-extensions", "nemesis-extensions", 1, ("MINUTES", 1)),
+    Part("nemesis-locks", "nemesis-locks", 1, ("MINUTES", 2)),
     Part("agreement", "agreement", 1, ("ROUNDS", 30), ETCD),
     Part("fuzz-chains", "fuzz-chains", 1, ("SEEDS", 3000)),
     Part("fuzz-decoders", "fuzz-decoders", 1, ("FUZZ_S", 60)),

@@ -74,6 +74,9 @@ class Relay:
         """A connection ends instead of forwarding the first answer after a request with these bytes."""
         self.delay_s = 0.0
         """The time for which the member's bytes are held back."""
+        self.greeting_delay_s = 0.0
+        """The time after which a new connection begins to forward the member's bytes."""
+        self._unread_until_s = {}
         self._held = deque()
         self._fars = set()
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -107,8 +110,9 @@ class Relay:
                         sink.sendall(data)
                 ends = {each.fileno(): each for each in (self._listener, *self._partners.copy())}
                 poll = select.poll()
-                for number in ends:
-                    poll.register(number, select.POLLIN)
+                for number, end in ends.items():
+                    if self._unread_until_s.get(end, 0) <= time.monotonic():
+                        poll.register(number, select.POLLIN)
                 for number, _ in poll.poll(10):
                     if ends[number] is self._listener:
                         host, port = self.target.endpoint.split(":")
@@ -117,6 +121,7 @@ class Relay:
                         for each in (near, far):
                             each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                         self._fars.add(far)
+                        self._unread_until_s[far] = time.monotonic() + self.greeting_delay_s
                         self._partners.update({near: far, far: near})
                     else:
                         self._forward(ends[number])

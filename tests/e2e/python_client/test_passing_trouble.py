@@ -1,21 +1,25 @@
 """Each long-lived object of the client under each passing fault: afterwards it works, or has reported a real loss.
 
-Each object is a generator, which opens it, yields for the fault, and then checks it.
+Each object is a generator, which opens it, yields for the fault, and then checks it. lasting_commands.py has the
+rows of the commands.
 """
 
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, contextmanager
 from typing import Any, NamedTuple
 
 import pytest
 
-from actcd.client import AsyncClient, HistoryLost, LeaseLost, PermissionDenied, Unauthenticated
+from actcd.client import AsyncClient, Client, HistoryLost, LeaseLost, PermissionDenied, Unauthenticated
+from actcd.testing import Node
 from tests.e2e import releases
-from tests.e2e.harness import actcd, real_etcd, wait_for
+from tests.e2e.commands.background import Backgrounds
+from tests.e2e.harness import ACTCD, actcd, real_etcd, wait_for
 from tests.e2e.python_client import troubles
 from tests.e2e.python_client.forms import InLoop, Loop, Terms, in_one_task
+from tests.e2e.python_client.lasting_commands import COMMANDS, Shell
 from tests.e2e.python_client.troubles import PATIENCE_S, Stage
 
 pytestmark = pytest.mark.e2e
@@ -151,6 +155,10 @@ def a_job(scene):
 OBJECTS = (a_cache, a_watch, a_lease, a_lock, a_waiter, a_leader, an_observer, a_registration, a_job)
 FAULTS = {
     troubles.restart: ("none", "password", "jwt", "certificate"),
+    troubles.outage: ("password",),
+    troubles.paused_member: ("password",),
+    troubles.hung_follower: ("password",),
+    troubles.slow_new_connections: ("password",),
     troubles.late_answers: ("password",),
     troubles.failed_handshake: ("certificate",),
     troubles.unreadable_certificate: ("certificate",),
@@ -158,10 +166,17 @@ FAULTS = {
     troubles.changed_roles: ("password", "jwt", "certificate"),
     troubles.failing_password: ("password", "jwt"),
     troubles.no_leader: ("password",),
-    troubles.full_store: ("none",),
+    troubles.full_store: ("none", "password"),
     troubles.restore: ("none", "password"),
 }
 """Each fault, and the ways of logging in that it is tried with."""
+RELAYED = {
+    troubles.late_answers,
+    troubles.slow_new_connections,
+    troubles.expired_token,
+    troubles.changed_roles,
+    troubles.full_store,
+}
 SAMPLE = ("actcd", troubles.failing_password, "password")
 """The case that `make test-all` runs."""
 
@@ -174,27 +189,79 @@ def cases():
                 yield pytest.param(program, fault, login, marks=marks, id=f"{program}-{fault.__name__}-{login}")
 
 
+@contextmanager
+def stage_for(program, fault, login, folder):
+    members_count = {troubles.no_leader: 2, troubles.hung_follower: 3}.get(fault, 1)
+    token_ttl_s = 2 if fault is troubles.expired_token else 600
+    with Stage(PROGRAMS[program](), folder, login, members_count=members_count, token_ttl_s=token_ttl_s) as stage:
+        stage.start()
+        if fault in RELAYED:
+            stage.add_relay()
+        if fault is troubles.hung_follower:
+            stage.put_followers_first()
+        if fault is troubles.restore:
+            stage.back_up()
+        yield stage
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(("program", "fault", "login"), list(cases()))
 def test_objects_outlast_a_passing_fault(program, fault, login, make_client, tmp_path, caplog, monkeypatch):
     ttl = 10 if fault is troubles.late_answers else 300
     if fault is not troubles.late_answers:
         monkeypatch.setattr("actcd.client.lease_clock.RENEWALS", 1000)
-    members_count = 2 if fault is troubles.no_leader else 1
-    token_ttl_s = 2 if fault is troubles.expired_token else 600
-    with Stage(PROGRAMS[program](), tmp_path, login, members_count=members_count, token_ttl_s=token_ttl_s) as stage:
-        stage.start()
-        if fault in {troubles.late_answers, troubles.expired_token, troubles.changed_roles, troubles.full_store}:
-            stage.add_relay()
-        if fault is troubles.restore:
-            stage.back_up()
-        with ThreadPoolExecutor(len(OBJECTS)) as pool, closing(make_client(stage.endpoint, **stage.options)) as client:
-            objects = [each(Scene(client, stage, pool, ttl, fault is troubles.restore)) for each in OBJECTS]
-            for each in objects:
-                next(each)
-            fault(stage, caplog)
-            for each in objects:
-                next(each, None)
+    with (
+        stage_for(program, fault, login, tmp_path) as stage,
+        ThreadPoolExecutor(len(OBJECTS)) as pool,
+        closing(make_client(stage.endpoint, **stage.options)) as client,
+    ):
+        objects = [each(Scene(client, stage, pool, ttl, fault is troubles.restore)) for each in OBJECTS]
+        for each in objects:
+            next(each)
+        fault(stage, caplog)
+        for each in objects:
+            next(each, None)
+
+
+ETCDCTL_MAY_FAIL = {troubles.no_leader: ("a_watch",)}
+"""The rows that the control may fail, by fault. Any fault that interrupts a write also ends its mirror."""
+
+
+def command_cases():
+    """Commands have no function for their password, and a restore ends them."""
+    for fault, logins in (FAULTS | {troubles.paused_commands: ("password",)}).items():
+        if fault not in {troubles.failing_password, troubles.restore}:
+            for login in [each for each in logins if each != "none"]:
+                yield pytest.param(fault, login, id=f"{fault.__name__}-{login}")
+
+
+@pytest.mark.long
+@pytest.mark.client
+@pytest.mark.parametrize(("fault", "login"), list(command_cases()))
+@pytest.mark.parametrize("program", ["actcd", "etcd"])
+def test_commands_outlast_a_passing_fault(program, fault, login, tmp_path, caplog):
+    """The control is etcdctl, which runs beside them."""
+    tools, ttl = {"actcd": ACTCD, "etcdctl": [releases.tool("etcdctl")]}, 10 if fault is troubles.late_answers else 45
+    with (
+        stage_for(program, fault, login, tmp_path) as stage,
+        Node() as calm,
+        ThreadPoolExecutor(2 * len(COMMANDS) + 1) as pool,
+        Client(stage.endpoint, **stage.options) as client,
+        Backgrounds(tmp_path) as start,
+    ):
+        stage.commands, rows = start.started, {}
+        for name, tool in tools.items():
+            shell = Shell(tool, f"app/{name}/", start, stage, calm, ttl, fault is not troubles.full_store)
+            rows |= {(name, each.__name__): each(shell) for each in COMMANDS}
+        # Some faults last until these two have logged them.
+        witnesses = [each(Scene(client, stage, pool, ttl, False)) for each in (a_cache, a_watch)]
+        for each in (*witnesses, *rows.values()):
+            next(each)
+        fault(stage, caplog)
+        checks = {row: pool.submit(next, each, None) for row, each in rows.items()}
+        failures = {row: error for row, check in checks.items() if (error := check.exception())}
+    excused = {("etcdctl", name) for name in ("a_mirror_to_it", *ETCDCTL_MAY_FAIL.get(fault, ()))}
+    assert failures.keys() <= excused, "\n".join(f"{row}: {error!r}" for row, error in failures.items())
 
 
 def test_objects_outlast_their_event_loop(tmp_path, monkeypatch):

@@ -1,5 +1,7 @@
 """A member that clients log in to in several ways, and the passing faults that it can have."""
 
+import os
+import signal
 import subprocess
 import time
 from contextlib import ExitStack, closing
@@ -10,13 +12,14 @@ import pytest
 from actcd.client import Client, NoSpace
 from actcd.proto.rpc_pb2 import AlarmRequest, StatusRequest
 from tests.e2e import releases
-from tests.e2e.client import connect
-from tests.e2e.cluster import Cluster
+from tests.e2e.cluster import Cluster, make_leader
 from tests.e2e.harness import ACTCD, reserve_port, wait_for
 from tests.e2e.python_client.balancers import Relay
 from tests.support.pki import Authority, replace
 
 PATIENCE_S = 60
+OUTAGE_S = 16
+"""Longer than the timeouts of connections and pings, and than the time between renewals of a lease of 45 s."""
 
 
 class Stage(ExitStack):
@@ -31,6 +34,8 @@ class Stage(ExitStack):
         self._members_count, self._token_ttl_s, self._program = members_count, token_ttl_s, program
         self._roles_count = 0
         self.password_fails = False
+        self.commands = []
+        """The clients that are processes."""
         self.authority = Authority(folder / "pki")
 
     def start(self):
@@ -42,6 +47,7 @@ class Stage(ExitStack):
         self.callback(self.cluster.close)
         self.cluster.found(self._members_count)
         self.member = self.cluster.members[0]
+        make_leader(self.cluster, self.member)
         self.endpoint, self.options = self.member.endpoint, {"timeout": PATIENCE_S}
         self.root = self.enter_context(Client(self.endpoint, user="root:secret", timeout=PATIENCE_S))
         if self._login == "certificate":
@@ -81,6 +87,10 @@ class Stage(ExitStack):
         self.relay = self.enter_context(closing(Relay(SimpleNamespace(endpoint=self.endpoint))))
         self.endpoint = self.relay.endpoint
 
+    def put_followers_first(self):
+        self.endpoint = ",".join(member.endpoint for member in reversed(self.cluster.members))
+        self.options |= {"ordered": True}
+
     def restart(self):
         self.member.kill()
         self.member.start()
@@ -118,6 +128,39 @@ def _wait_for_retries(log, text):
 
 def restart(stage, log):
     stage.restart()
+
+
+def outage(stage, log):
+    stage.member.kill()
+    time.sleep(OUTAGE_S)
+    stage.member.start()
+
+
+def _pause(*process_ids):
+    for each in process_ids:
+        os.kill(each, signal.SIGSTOP)
+    time.sleep(OUTAGE_S)
+    for each in process_ids:
+        os.kill(each, signal.SIGCONT)
+
+
+def paused_member(stage, log):
+    _pause(stage.member.pid)
+
+
+def paused_commands(stage, log):
+    _pause(*(each.process.pid for each in stage.commands))
+
+
+def hung_follower(stage, log):
+    """The first endpoint never answers again."""
+    os.kill(stage.cluster.members[-1].pid, signal.SIGSTOP)
+
+
+def slow_new_connections(stage, log):
+    """From now on, the member's greeting takes longer than the default timeout for connecting."""
+    stage.relay.greeting_delay_s = 3.5
+    stage.relay.cut()
 
 
 def late_answers(stage, log):
@@ -173,11 +216,10 @@ def restore(stage, log):
 
 
 def full_store(stage, log):
-    with connect(stage.member.endpoint) as stubs:
-        alarm = {"memberID": stubs.maintenance.Status(StatusRequest()).header.member_id, "alarm": "NOSPACE"}
-        stubs.maintenance.Alarm(AlarmRequest(action="ACTIVATE", **alarm))
-        with pytest.raises(NoSpace):
-            stage.root.put("app/more", "")
-        stage.relay.cut()
-        time.sleep(2)
-        stubs.maintenance.Alarm(AlarmRequest(action="DEACTIVATE", **alarm))
+    alarm = {"memberID": stage.root.call("Status", StatusRequest()).header.member_id, "alarm": "NOSPACE"}
+    stage.root.call("Alarm", AlarmRequest(action="ACTIVATE", **alarm))
+    with pytest.raises(NoSpace):
+        stage.root.put("app/more", "")
+    stage.relay.cut()
+    time.sleep(2)
+    stage.root.call("Alarm", AlarmRequest(action="DEACTIVATE", **alarm))
