@@ -90,6 +90,7 @@ nav:
           - levels.md
       - Program:
           - client.md
+          - long-commands.md
           - embedding.md
           - deploying-extensions.md
           - schemas.md
