@@ -12,6 +12,8 @@ from typing import Final, NoReturn
 
 _ESCAPES: Final = {"a": 7, "b": 8, "f": 12, "n": 10, "r": 13, "t": 9, "v": 11, "\\": 92, '"': 34}
 _NAMES: Final = {code: f"\\{letter}" for letter, code in _ESCAPES.items()}
+_SPECIAL: Final = re.compile(r"[^ !#-\[\]-~]")
+"""Double quotes, backslashes, and all characters other than printable ASCII."""
 _WORD: Final = re.compile(r""""(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?""")
 _PART: Final = re.compile(
     r'\\(?:x(?P<x>[0-9a-fA-F]{2})|u(?P<u>[0-9a-fA-F]{4})|U(?P<U>[0-9a-fA-F]{8})|(?P<o>[0-7]{3})|(?P<e>[abfnrtv\\"]))'
@@ -25,10 +27,11 @@ class QuotingError(ValueError):
 
 def quote(value: bytes) -> str:
     """Return *value* in double quotes, in Go's format ``%q``."""
-    return f'"{"".join(map(_escaped, value.decode(errors="surrogateescape")))}"'
+    return f'"{_SPECIAL.sub(_escaped, value.decode(errors="surrogateescape"))}"'
 
 
-def _escaped(character: str) -> str:
+def _escaped(found: re.Match[str]) -> str:
+    character = found[0]
     code = ord(character)
     if code in _NAMES:
         return _NAMES[code]
