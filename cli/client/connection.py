@@ -188,16 +188,14 @@ class CommandClient:
     def _connected(self) -> Caller:
         """Return the connected caller.  Raises CallError if no endpoint responds."""
         if self._caller is None:
+            check_files(self._settings)
             self._caller = Caller(self._settings, self._login)
         connect(self._caller, self._given.dial_timeout_s)
         return self._caller
 
 
 def connect(caller: Caller, timeout_s: float) -> None:
-    """Connect and log in, unless that has happened.  Raises CommandError with etcdctl's text and exit code."""
-    if caller.line is not None:
-        return
-    _check_files(caller.settings)
+    """Connect and log in, unless that has happened.  Raises CallError with etcdctl's text and exit code."""
     try:
         caller.connect(now() + timeout_s, "connect")
     except Unavailable as error:
@@ -254,7 +252,7 @@ def client_settings(settings: Settings) -> ClientSettings:
         raise CommandError(str(error)) from error
 
 
-def _check_files(settings: ClientSettings) -> None:
+def check_files(settings: ClientSettings) -> None:
     """Raise CommandError for unusable TLS files.  Otherwise they would be reported only after the timeout."""
     try:
         for path in (settings.ca, settings.cert, settings.key):

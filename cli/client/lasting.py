@@ -8,7 +8,7 @@ from pathlib import PurePath
 from threading import Thread
 from typing import TYPE_CHECKING, Final, Self
 
-from actcd.cli.client.connection import client_settings, connect, error_text
+from actcd.cli.client.connection import check_files, client_settings, connect, error_text
 from actcd.cli.client.errors import CallError
 from actcd.cli.client.options import COMMAND_TIMEOUT, settings_of
 from actcd.client.blocking.connections import Connections
@@ -37,6 +37,7 @@ class LastingClient:
         self.settings = settings
         self.connections = Connections.of(client_settings(settings), Login())
         self._has_connected = False
+        check_files(self.connections.calls.settings)
 
     def __enter__(self) -> Self:
         return self
