@@ -163,8 +163,11 @@ def test_a_listener_prints_a_brief_leader_and_outlasts_a_compaction(start, membe
 @pytest.mark.extended
 @pytest.mark.parametrize("reader", ["watch", "mirror", "first copy"])
 def test_a_slow_reader_gets_all_changes_although_the_source_compacts(reader, start, member, client, tmp_path):
-    count, size_bytes = (300, 100_000) if reader == "watch" else (1500, 20_000)
+    count, size_bytes = (1100, 20_000) if reader == "first copy" else (300, 100_000)  # a page has 1,000 keys
     go = tmp_path / "go"
+
+    def arrived_count():
+        return go.stat().st_size + client.count(prefix="to/")
 
     def write():
         for number in range(count):
@@ -188,7 +191,9 @@ def test_a_slow_reader_gets_all_changes_although_the_source_compacts(reader, sta
         client.compact(client.put("other", ""), physical=True)
         relay.delay_s = 0
         go.touch()
-        command.wait_for(lambda: go.stat().st_size + client.count(prefix="to/") == count, "all changes arrive")
+        for goal in range(50, count + 1, 50):  # in steps, because a busy machine takes minutes for all
+            command.wait_for(lambda goal=goal: arrived_count() >= goal, f"{goal} changes arrive")
+        assert arrived_count() == count
 
 
 @pytest.mark.extended
