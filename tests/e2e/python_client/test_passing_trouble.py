@@ -223,7 +223,10 @@ def test_objects_outlast_a_passing_fault(program, fault, login, make_client, tmp
             next(each, None)
 
 
-ETCDCTL_MAY_FAIL = {troubles.no_leader: ("a_watch",)}
+ETCDCTL_MAY_FAIL = {
+    troubles.no_leader: ("a_watch",),
+    troubles.hung_follower: ("a_lock", "a_waiting_lock", "a_leader"),  # the release may go to that member
+}
 """The rows that the control may fail, by fault. Any fault that interrupts a write also ends its mirror."""
 
 
