@@ -25,7 +25,7 @@ class GatewayFlags:
         ENDPOINTS_DEFAULT,
         adds_up=True,
     )
-    retry_delay: float = flag("Time until an unreachable member is tried again.", DURATION_S, 60.0)
+    retry_delay: float = flag("Longest time until an unreachable member is tried again.", DURATION_S, 60.0)
     discovery_srv: str = flag("Domain whose SRV records list the members, instead of --endpoints.", TEXT, "")
     discovery_srv_name: str = flag("Suffix of the service's name in those records.", TEXT, "")
     insecure_discovery: bool = flag(

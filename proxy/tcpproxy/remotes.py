@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Container, Iterable
     from random import Random
 
     from actcd.net.dns_srv import Srv
@@ -39,14 +39,13 @@ class Remotes:
         self._random = random
         self._picked = 0
 
-    @property
-    def inactive(self) -> list[Remote]:
-        """The members whose last connection attempt failed."""
-        return [remote for remote in self.all if not remote.is_active]
+    def pick(self, tried: Container[Remote] = ()) -> Remote | None:
+        """Return the next member of the best priority that has a reachable one; None if all were *tried*.
 
-    def pick(self) -> Remote | None:
-        """Return the next member of the best priority that has a reachable one; None if there is none."""
-        active = [remote for remote in self.all if remote.is_active]
+        If none is known to be reachable, all count, because any of them may be back.
+        """
+        untried = [remote for remote in self.all if remote not in tried]
+        active = [remote for remote in untried if remote.is_active] or untried
         if not active:
             return None
         best = min(remote.srv.priority for remote in active)

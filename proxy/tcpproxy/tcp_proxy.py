@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from actcd.proxy.tcpproxy.remotes import Remote, Remotes
 
 DIAL_TIMEOUT_S = 5.0
+FIRST_RETRY_S = 0.5
 PIECE_BYTES_MAX = 1 << 16
 
 
@@ -33,10 +34,11 @@ class TcpProxy:
     """Forwards connections.  Everything happens in the event loop that runs it."""
 
     def __init__(self, remotes: Remotes, retry_s: float, logger: structlog.stdlib.BoundLogger) -> None:
-        """Unreachable members are tried again every *retry_s*."""
+        """Unreachable members are tried again after pauses that double, up to *retry_s*."""
         self._remotes = remotes
         self._retry_s = retry_s
         self._logger = logger
+        self._retries: dict[Remote, asyncio.Task[None]] = {}
         self._dialling: dict[socket.socket, Remote] = {}
         self._outgoing: dict[object, Remote] = {}
         """The remotes of open connections, by the local address of the connection."""
@@ -44,11 +46,10 @@ class TcpProxy:
     async def run(self, listener: socket.socket) -> None:
         """Serve on *listener* until cancelled.  Raises OSError if the listener fails."""
         self._logger.info("ready to proxy client requests", endpoints=[each.address for each in self._remotes.all])
-        monitor = asyncio.create_task(self._monitor())
         try:
             await accept_connections(listener, self._serve, self._log_pause)
         finally:
-            await cancel_and_wait([monitor])
+            await cancel_and_wait(list(self._retries.values()))
 
     def _log_pause(self, error: OSError) -> None:
         self._logger.warning("cannot accept a connection; trying again", error=error.strerror)
@@ -56,7 +57,7 @@ class TcpProxy:
     async def _serve(self, incoming: socket.socket, address: object) -> None:
         own = self._own(_end(address))
         if own is not None:
-            self._deactivate(own, "it is this gateway itself")
+            self._deactivate(own, "it is this gateway itself", self._retry_s)
             return
         outgoing = await self._dial_any()
         if outgoing is None:
@@ -78,11 +79,13 @@ class TcpProxy:
         return self._outgoing.get(address)
 
     async def _dial_any(self) -> socket.socket | None:
-        while (remote := self._remotes.pick()) is not None:
+        tried: list[Remote] = []
+        while (remote := self._remotes.pick(tried)) is not None:
+            tried.append(remote)
             try:
                 outgoing = await self._dial(remote)
             except OSError as error:
-                self._deactivate(remote, error.strerror or str(error) or "no answer")
+                self._deactivate(remote, error.strerror or str(error) or "no answer", min(FIRST_RETRY_S, self._retry_s))
                 continue
             self._outgoing[_end(outgoing.getsockname())] = remote
             return outgoing
@@ -104,30 +107,29 @@ class TcpProxy:
             for outgoing in attempts:
                 del self._dialling[outgoing]
 
-    def _deactivate(self, remote: Remote, reason: str) -> None:
+    def _deactivate(self, remote: Remote, reason: str, pause_s: float) -> None:
         if remote.is_active:
             remote.is_active = False
-            interval = format_duration(self._retry_s)
+            interval = format_duration(pause_s)
             self._logger.warning("deactivated endpoint", address=remote.address, interval=interval, error=reason)
+            self._retries[remote] = asyncio.create_task(self._reactivate(remote, pause_s))
 
-    async def _monitor(self) -> None:
-        while True:
-            await asyncio.sleep(self._retry_s)
-            await asyncio.gather(*(self._reactivate(remote) for remote in self._remotes.inactive))
-
-    async def _reactivate(self, remote: Remote) -> None:
-        try:
-            (await self._dial(remote)).close()
-        except OSError as error:
-            self._logger.warning(
-                "failed to activate endpoint (stay inactive for another interval)",
-                address=remote.address,
-                interval=format_duration(self._retry_s),
-                error=error.strerror or str(error) or "no answer",
-            )
-        else:
-            remote.is_active = True
-            self._logger.info("activated", address=remote.address)
+    async def _reactivate(self, remote: Remote, pause_s: float) -> None:
+        while not remote.is_active:
+            await asyncio.sleep(pause_s)
+            pause_s = min(2 * pause_s, self._retry_s)
+            try:
+                (await self._dial(remote)).close()
+            except OSError as error:
+                self._logger.warning(
+                    "failed to activate endpoint (stay inactive for another interval)",
+                    address=remote.address,
+                    interval=format_duration(pause_s),
+                    error=error.strerror or str(error) or "no answer",
+                )
+            else:
+                remote.is_active = True
+                self._logger.info("activated", address=remote.address)
 
 
 async def pass_on(here: socket.socket, there: socket.socket) -> None:

@@ -43,9 +43,7 @@ def listening() -> socket.socket:
     return socket.create_server(("127.0.0.1", 0))
 
 
-def through(
-    endpoints: list[Srv], client: Callable[[int, Log], Coroutine[Any, Any, None]], retry_s: float = 60.0
-) -> Log:
+def through(endpoints: list[Srv], client: Callable[[int, Log], Coroutine[Any, Any, None]]) -> Log:
     """Run a gateway while *client* runs with its port and its log.
 
     Without *endpoints*, the gateway connects to itself.
@@ -55,7 +53,7 @@ def through(
     async def both() -> None:
         with listening() as listener:
             port = listener.getsockname()[1]
-            gateway = TcpProxy(Remotes(endpoints or [Srv("127.0.0.1", port)], Random(1)), retry_s, log)
+            gateway = TcpProxy(Remotes(endpoints or [Srv("127.0.0.1", port)], Random(1)), 60.0, log)
             serving = asyncio.create_task(gateway.run(listener))
             try:
                 await asyncio.wait_for(client(port, log), WAIT_S)
@@ -113,7 +111,7 @@ def test_each_direction_of_a_connection_ends_by_itself() -> None:
 
 
 def test_an_unavailable_member_is_skipped_and_retried() -> None:
-    """Clients do not notice. When the member is back, it gets connections again."""
+    """Clients do not notice. When the member is back, it gets connections again, long before the longest pause."""
     with listening() as gone:
         gone_port = gone.getsockname()[1]
 
@@ -126,7 +124,7 @@ def test_an_unavailable_member_is_skipped_and_retried() -> None:
 
     with listening() as reserved:
         there = [reserved.getsockname()[1]]
-    log = through([Srv("127.0.0.1", gone_port), Srv("127.0.0.1", there[0])], client, retry_s=0.05)
+    log = through([Srv("127.0.0.1", gone_port), Srv("127.0.0.1", there[0])], client)
     assert log.events[:2] == ["ready to proxy client requests", "deactivated endpoint"]
     assert log.events.count("deactivated endpoint") == 1
 

@@ -19,17 +19,17 @@ def test_available_endpoints_take_turns() -> None:
     remotes = Remotes([Srv("a", 1), Srv("b", 1), Srv("c", 1)], Random(1))
     assert picked(remotes, 6) == ["a", "b", "c", "a", "b", "c"]
     remotes.all[1].is_active = False
-    assert remotes.inactive == [remotes.all[1]]
     assert Counter(picked(remotes, 10)) == {"a": 5, "c": 5}
     remotes.all[1].is_active = True
     assert Counter(picked(remotes, 9)) == {"a": 3, "b": 3, "c": 3}
 
 
-def test_without_an_available_endpoint_there_is_none() -> None:
-    """The connection must then be closed."""
+def test_without_an_available_endpoint_each_is_tried_once() -> None:
+    """After a rolling restart, all are back although each has failed."""
     remotes = Remotes([Srv("a", 1)], Random(1))
     remotes.all[0].is_active = False
-    assert remotes.pick() is None
+    assert remotes.pick() is remotes.all[0]
+    assert remotes.pick(remotes.all) is None
 
 
 def test_the_best_available_priority_is_used() -> None:
