@@ -170,6 +170,7 @@ MESSAGES: Final = {
     "peer-unchecked": "ignoring a peer until it returns its list of members",
     "process-crashed": "crashed",
     "proxy-crl-ignored": "clients are served without TLS, so --client-crl-file has no effect",
+    "proxy-endpoint-unhealthy": "avoiding an unhealthy endpoint",
     "proxy-endpoint-unreachable": "cannot connect to an endpoint",
     "proxy-leasing-lost": "lost the lease of the leasing keys",
     "proxy-members-unknown": "no peer has returned the client URLs of the members; retrying",

@@ -41,8 +41,13 @@ class Forward(NamedTuple):
     metadata: Metadata
     timeout_s: float | None
     reply_to: Address[Reply]
-    not_at: tuple[str, ...] = ()
-    """Endpoints to use only if no other is connected."""
+
+
+class ListEndpoints(NamedTuple):
+    """The Reply contains the present endpoints, the healthy ones first."""
+
+    token: int
+    reply_to: Address[Reply]
 
 
 class CancelCall(NamedTuple):
@@ -91,7 +96,17 @@ class CloseStream(NamedTuple):
 
 
 UpstreamMessage = (
-    Forward | CancelCall | OpenStream | SendMessage | HalfClose | PauseReading | CloseStream | Reply | Tick | Collect
+    Forward
+    | ListEndpoints
+    | CancelCall
+    | OpenStream
+    | SendMessage
+    | HalfClose
+    | PauseReading
+    | CloseStream
+    | Reply
+    | Tick
+    | Collect
 )
 
 # -- from UpstreamActor ----------------------------------------------------------------------------------------------
@@ -101,6 +116,8 @@ class StreamOpened(NamedTuple):
     """The stream is connected to a member."""
 
     number: int
+    version: str = ""
+    """The member's release, for watch streams.  Empty if it requires a login for that, as only newer ones do."""
 
 
 class MessageReceived(NamedTuple):

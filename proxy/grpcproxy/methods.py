@@ -11,6 +11,7 @@ TXN: Final = "/etcdserverpb.KV/Txn"
 REVOKE: Final = "/etcdserverpb.Lease/LeaseRevoke"
 COMPACT: Final = "/etcdserverpb.KV/Compact"
 MEMBER_LIST: Final = "/etcdserverpb.Cluster/MemberList"
+STATUS: Final = "/etcdserverpb.Maintenance/Status"
 WATCH: Final = "/etcdserverpb.Watch/Watch"
 KEEP_ALIVE: Final = "/etcdserverpb.Lease/LeaseKeepAlive"
 HEALTH_CHECK: Final = "/grpc.health.v1.Health/Check"
@@ -63,6 +64,9 @@ one."""
 
 REPEATABLE: Final = READS - {WATCH, *STREAMS, "/etcdserverpb.Auth/Authenticate"}
 """Calls that can be repeated at another member."""
+
+RESUMABLE: Final = frozenset({WATCH, KEEP_ALIVE})
+"""Streams that the proxy's actors open again after a failure."""
 
 AUTH_CHANGES: Final = frozenset(path for path in UNARY if path.startswith("/etcdserverpb.Auth/") and path not in READS)
 """Calls that change permissions, and therefore clear the cache."""

@@ -1,10 +1,12 @@
 """UpstreamActor: the connections to the members.
 
-There is one connection per endpoint, and calls go to the connected endpoints in turn.
+There is one connection per endpoint, and calls go to the healthy endpoints in turn.  A member is healthy while it
+answers a regular linearizable read, which a learner does not, nor a member that hangs, lags or is cut off.  Reads,
+watches and renewals in flight leave an unhealthy member.
 
-If a member is lost, read-only calls are repeated at another one.  Calls that may write are not repeated once they have
-been sent.  While no member is connected, calls wait.  If a call could not be sent in time, its error has the text by
-which Go clients know that they can repeat it.
+Failed calls are repeated at another member by the rules of the Python client, so a write only if it had no effect.
+While no member is connected, calls wait.  If a call could not be sent in time, its error has the text by which Go
+clients know that they can repeat it.
 """
 
 from __future__ import annotations
@@ -25,13 +27,14 @@ from actcd.net import supervision
 from actcd.net.event_loop import drop_tracebacks
 from actcd.net.rpc import CRASHED, OK, Code, Status
 from actcd.override import override
-from actcd.proto.rpc_pb2 import MemberListRequest, MemberListResponse
-from actcd.proxy.grpcproxy.errors import NO_CONNECTION, STOPPED
+from actcd.proto.rpc_pb2 import MemberListRequest, MemberListResponse, RangeRequest
+from actcd.proxy.grpcproxy.errors import NO_CONNECTION, STOPPED, may_ask_another
 from actcd.proxy.grpcproxy.messages import (
     CancelCall,
     CloseStream,
     Forward,
     HalfClose,
+    ListEndpoints,
     MessageReceived,
     OpenStream,
     PauseReading,
@@ -40,8 +43,8 @@ from actcd.proxy.grpcproxy.messages import (
     StreamOpened,
     UpstreamMessage,
 )
-from actcd.proxy.grpcproxy.methods import MEMBER_LIST, REPEATABLE
-from actcd.proxy.grpcproxy.upstream.connections import block_of
+from actcd.proxy.grpcproxy.methods import MEMBER_LIST, RANGE, REPEATABLE, RESUMABLE, WATCH
+from actcd.proxy.grpcproxy.upstream.link import DEADLINE_EXCEEDED, LEFT, Link, outcome_of
 from actcd.proxy.grpcproxy.upstream.picker import RoundRobinPicker
 
 if TYPE_CHECKING:
@@ -71,17 +74,19 @@ endpoint or because the certificates have changed."""
 TLS_LOOK_S: Final = 1.0
 """Interval of the checks for new certificates."""
 
-DEADLINE_EXCEEDED: Final = Outcome(Code.DEADLINE_EXCEEDED, "Deadline Exceeded")
-LOST: Final = Outcome(Code.UNAVAILABLE, "the connection was lost", lost=True)
+CHECK_S: Final = 0.5
+CHECK_TIMEOUT_S: Final = 1.5
+"""Pause between the health checks of a member, and their timeout.  A lease of 5 s outlasts both."""
+CHECK: Final = RangeRequest(key=b"health", count_only=True).SerializeToString()
 
 
 class EndpointState:
     """One endpoint, and the connection to it if there is one."""
 
-    __slots__ = ("channel", "task")
+    __slots__ = ("link", "task")
 
     def __init__(self) -> None:
-        self.channel: Channel | None = None
+        self.link: Link | None = None
         self.task: asyncio.Task[None] | None = None
 
 
@@ -142,6 +147,8 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
             case Forward():
                 key = (message.token, id(message.reply_to))
                 self._calls[key] = self._run(self._call(key, message))
+            case ListEndpoints():
+                message.reply_to.tell(Reply(message.token, self._rotation.by_health()))
             case CancelCall():
                 call = self._calls.pop((message.token, id(message.reply_to)), None)
                 if call is not None:
@@ -209,7 +216,8 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 pause_s = min(2 * pause_s, RECONNECT_S_MAX)
                 continue
             pause_s, is_logged = RECONNECT_S, False
-            member.channel = channel
+            member.link = Link(channel)
+            self._run(self._check_health(endpoint, member.link))
             self._rotation.ready(endpoint, yes=True)
             self._logger.info("connected to an endpoint", endpoint=endpoint)
             try:
@@ -220,6 +228,31 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 if self._members.get(endpoint) is member:
                     self._rotation.ready(endpoint, yes=False)
                 channel.drain(LEAVING_S)
+
+    async def _check_health(self, endpoint: str, link: Link) -> None:
+        """Check the member while *link* is its connection.  A denied permission counts as an answer."""
+        is_logged = False
+        while True:
+            outcome = await link.ask(RANGE, CHECK, (("hasleader", "true"),), now() + CHECK_TIMEOUT_S)
+            if endpoint not in self._members or self._members[endpoint].link is not link or not link.channel.is_usable:
+                link.leave(RESUMABLE)  # nothing would notice if they hung there
+                return
+            if isinstance(outcome, bytes) or not may_ask_another(outcome, repeatable=True):
+                self._rotation.passed(endpoint, now())
+                is_logged = False
+            else:
+                self._rotation.failed(endpoint)
+                if self._rotation.should_leave(endpoint):
+                    link.leave(RESUMABLE | REPEATABLE)
+                    if not is_logged:
+                        is_logged = True
+                        self._logger.warning("avoiding an unhealthy endpoint", endpoint=endpoint, error=outcome.message)
+            await asyncio.sleep(CHECK_S)
+
+    def _link_to(self, endpoint: str) -> Link:
+        link = self._members[endpoint].link
+        assert link is not None, endpoint
+        return link
 
     async def _take(self, without: tuple[str, ...], timeout_s: float) -> str | None:
         """Return a connected endpoint; None if there is none within *timeout_s*.
@@ -283,40 +316,21 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
         if size > size_max > 0:
             return Status(Code.RESOURCE_EXHAUSTED, f"trying to send message larger than max ({size} vs. {size_max})")
         until_s = None if forward.timeout_s is None else now() + forward.timeout_s
-        tried = forward.not_at
+        tried: tuple[str, ...] = ()
         while True:
             left_s = None if until_s is None else max(until_s - now(), 0.0)
             endpoint = await self._take(tried, CONNECT_WAIT_S if left_s is None else min(left_s, CONNECT_WAIT_S))
             if endpoint is None:
                 return NO_CONNECTION
-            outcome = await self._send(endpoint, forward, until_s)
+            is_last = endpoint in tried or len(tried) + 1 >= len(self._rotation.endpoints)
+            link = self._link_to(endpoint)
+            outcome = await link.ask(forward.method, forward.body, forward.metadata, until_s, may_leave=not is_last)
             if isinstance(outcome, bytes):
                 return outcome
-            again = outcome.refused or (forward.method in REPEATABLE and outcome.code == Code.UNAVAILABLE)
-            if not again or endpoint in tried or len(tried) + 1 >= len(self._rotation.endpoints):
+            repeatable = forward.method in REPEATABLE and outcome is not DEADLINE_EXCEEDED
+            if is_last or not may_ask_another(outcome, repeatable=repeatable):
                 return status_of(outcome)
             tried = (*tried, endpoint)
-
-    async def _send(self, endpoint: str, forward: Forward, until_s: float | None) -> bytes | Outcome:
-        """Return the response of the member at *endpoint*, or how the call has ended without one."""
-        channel = self._members[endpoint].channel
-        assert channel is not None, endpoint
-        try:
-            call = await channel.start(block_of(forward.method, channel.endpoint, forward.metadata), forward.body)
-        except WireError as error:
-            return Outcome(Code.UNAVAILABLE, str(error), refused=True)
-        try:
-            answer = await channel.receive(call, until_s)
-        except TimeoutError as error:
-            drop_tracebacks(error)
-            await channel.cancel(call)
-            return DEADLINE_EXCEEDED
-        except BaseException:
-            await channel.cancel(call)
-            raise
-        if answer is not None:
-            return answer
-        return call.outcome if call.outcome is not None and call.outcome.code else LOST
 
     # -- streams -----------------------------------------------------------------------------------------------------
 
@@ -366,10 +380,13 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
         endpoint = await self._take((), CONNECT_WAIT_S)
         if endpoint is None:
             return NO_CONNECTION
-        channel = self._members[endpoint].channel
-        assert channel is not None, endpoint
+        link = self._link_to(endpoint)
+        channel = link.channel
+        version = await link.version(now() + CONNECT_WAIT_S) if opening.method == WATCH else ""
+        if isinstance(version, Outcome):
+            return status_of(version)
         try:
-            call = await channel.start(block_of(opening.method, channel.endpoint, opening.metadata), None, last=False)
+            call = await link.start(opening.method, None, opening.metadata, may_leave=True)
         except WireError as error:
             return Status(Code.UNAVAILABLE, str(error))
         until_s = None if opening.timeout_s is None else now() + opening.timeout_s
@@ -380,7 +397,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
             streaming.queue.clear()
             if streaming.half_closed:
                 channel.finish(call)
-            opening.tell.tell(StreamOpened(opening.number))
+            opening.tell.tell(StreamOpened(opening.number, version))
             while True:
                 await streaming.may_read.wait()
                 message = await channel.receive(call, until_s)
@@ -388,12 +405,16 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                     break
                 if self._streams.get(key) is streaming:
                     opening.tell.tell(MessageReceived(opening.number, message))
-            outcome = call.outcome or LOST
+            outcome = outcome_of(call)
         except TimeoutError as error:
             drop_tracebacks(error)
             outcome = DEADLINE_EXCEEDED
         finally:
-            await channel.cancel(call)
+            await link.end(call)
+        if opening.method in RESUMABLE and may_ask_another(outcome, repeatable=False):
+            self._rotation.failed(endpoint)
+            if self._rotation.has_healthy:  # clients that require a leader still have one
+                outcome = LEFT
         return status_of(outcome) if outcome.code else OK
 
     # -- tasks -------------------------------------------------------------------------------------------------------

@@ -5,7 +5,6 @@ It accepts the certificates that etcd's clients accept, and passes on messages a
 
 from __future__ import annotations
 
-import math
 from base64 import b64encode
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
@@ -51,7 +50,7 @@ def endpoint_of(text: str, *, tls: bool) -> Endpoint:
 
 def limits_of(settings: Upstream) -> Limits:
     """Return the limits of each connection."""
-    limits = LIMITS._replace(ping_after_s=math.inf)
+    limits = LIMITS
     if settings.receive_bytes_max > 0:
         limits = limits._replace(message_bytes_max=settings.receive_bytes_max)
     if settings.keepalive_time_s > 0:

@@ -1,24 +1,32 @@
-"""Round robin over the connected endpoints.  Pure."""
+"""Round robin over the healthy endpoints.  Pure."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import math
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
+LAG_S_MAX: Final = 1.0
+"""Calls leave an endpoint once another one was healthy this much later.  So they stay if all fail together."""
+
 
 class RoundRobinPicker:
-    """The endpoints of a cluster, and which of them are connected."""
+    """The endpoints of a cluster, and which of them are connected and healthy."""
 
     def __init__(self, endpoints: Iterable[str]) -> None:
         self.endpoints = tuple(dict.fromkeys(endpoints))
         self._ready: set[str] = set()
+        self._healthy: set[str] = set()
+        self._healthy_s: dict[str, float] = {}
+        """When each connected endpoint was last found healthy."""
         self._next = 0
 
     def replace(self, endpoints: Iterable[str]) -> None:
         self.endpoints = tuple(dict.fromkeys(endpoints))
-        self._ready.intersection_update(self.endpoints)
+        for endpoint in self._ready.difference(self.endpoints):
+            self.ready(endpoint, yes=False)
 
     def ready(self, endpoint: str, *, yes: bool) -> None:
         """Record whether *endpoint* is connected."""
@@ -26,18 +34,44 @@ class RoundRobinPicker:
             self._ready.add(endpoint)
         else:
             self._ready.discard(endpoint)
+            self._healthy.discard(endpoint)
+            self._healthy_s.pop(endpoint, None)
+
+    def passed(self, endpoint: str, now_s: float) -> None:
+        """Record that *endpoint* has passed a health check."""
+        if endpoint in self._ready:
+            self._healthy.add(endpoint)
+            self._healthy_s[endpoint] = now_s
+
+    def failed(self, endpoint: str) -> None:
+        """Avoid *endpoint* until it passes a health check."""
+        self._healthy.discard(endpoint)
+
+    def should_leave(self, endpoint: str) -> bool:
+        """Whether calls in flight at *endpoint*, which has failed, would fare better at another one."""
+        since_s = self._healthy_s.get(endpoint, -math.inf)
+        return any(self._healthy_s[other] >= since_s + LAG_S_MAX for other in self._healthy)
+
+    @property
+    def has_healthy(self) -> bool:
+        return bool(self._healthy)
 
     @property
     def ready_count(self) -> int:
         """Number of connected endpoints."""
         return len(self._ready)
 
+    def by_health(self) -> tuple[str, ...]:
+        """Return all endpoints, the healthy ones first."""
+        return tuple(sorted(self.endpoints, key=lambda endpoint: endpoint not in self._healthy))
+
     def take(self, without: Collection[str] = ()) -> str | None:
-        """Return the next connected endpoint that is not in *without*; None if there is none."""
+        """Return the next healthy endpoint that is not in *without*, or else a connected one, or else None."""
+        usable = self._healthy.difference(without) or self._ready.difference(without)
         count = len(self.endpoints)
         for step in range(count):
             endpoint = self.endpoints[(self._next + step) % count]
-            if endpoint in self._ready and endpoint not in without:
+            if endpoint in usable:
                 self._next = (self._next + step + 1) % count
                 return endpoint
         return None

@@ -314,6 +314,21 @@ def test_connected_members_take_turns() -> None:
     assert (rotation.ready_count, rotation.take()) == (1, "c")
 
 
+def test_an_unhealthy_member_is_left_only_for_one_that_was_healthy_later() -> None:
+    rotation = RoundRobinPicker("ab")
+    for endpoint in "ab":
+        rotation.ready(endpoint, yes=True)
+        rotation.passed(endpoint, 1.0)
+    rotation.failed("a")
+    assert [rotation.take(), rotation.take(), rotation.take(["b"])] == ["b", "b", "a"]
+    assert not rotation.should_leave("a"), "the other one may be about to fail, too"
+    rotation.passed("b", 2.5)
+    assert (rotation.should_leave("a"), rotation.by_health()) == (True, ("b", "a"))
+    rotation.failed("b")
+    assert not rotation.should_leave("a")
+    assert {rotation.take(), rotation.take()} == {"a", "b"}
+
+
 def test_registered_proxies_are_etcds_records() -> None:
     """Etcd's proxies read these records. Invalid records are ignored."""
     assert encode_endpoint("h:1", "n") == b'{"Op":0,"Addr":"h:1","Metadata":"{\\"name\\":\\"n\\"}"}'

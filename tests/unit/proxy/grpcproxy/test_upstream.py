@@ -11,6 +11,7 @@ import structlog
 
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
+from actcd.client.endpoints import Endpoint
 from actcd.net.tls.context import ReloadingValue, TlsFiles
 from actcd.proto.rpc_pb2 import Member, MemberListResponse
 from actcd.proxy.grpcproxy.settings import Upstream
@@ -56,11 +57,16 @@ class Channels:
 
 
 class Channel:
-    """A channel that is always connected."""
+    """A channel that is always connected, and never begins a call."""
+
+    endpoint = Endpoint("localhost", 1, tls=False)
 
     def __init__(self, endpoint: str, channels: Channels) -> None:
         self._endpoint = endpoint
         self._channels = channels
+
+    async def start(self, *_: Any, **_options: Any) -> None:
+        await asyncio.Event().wait()
 
     async def wait_until_unusable(self) -> None:
         await asyncio.Event().wait()

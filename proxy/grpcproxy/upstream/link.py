@@ -1,0 +1,95 @@
+"""Calls on one connection to a member.  Belongs to UpstreamActor."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from google.protobuf.message import DecodeError
+
+from actcd.client.errors import is_interrupted
+from actcd.client.outcome import CANCELLED, Outcome, WireError
+from actcd.net.event_loop import drop_tracebacks
+from actcd.net.rpc import Code
+from actcd.proto.rpc_pb2 import StatusResponse
+from actcd.proxy.grpcproxy.methods import STATUS
+from actcd.proxy.grpcproxy.upstream.connections import block_of
+
+if TYPE_CHECKING:
+    from collections.abc import Container
+
+    from actcd.client.call import Call
+    from actcd.client.drivers.aio import Channel
+    from actcd.proxy.grpcproxy.messages import Metadata
+
+DEADLINE_EXCEEDED: Final = Outcome(Code.DEADLINE_EXCEEDED, "Deadline Exceeded")
+LOST: Final = Outcome(Code.UNAVAILABLE, "the connection was lost", lost=True)
+LEFT: Final = Outcome(Code.UNAVAILABLE, "the proxy has left this member")
+
+
+class Link:
+    def __init__(self, channel: Channel) -> None:
+        self.channel: Final = channel
+        self._methods: dict[Call, str] = {}
+        """The calls that `leave` may end."""
+        self._version: str | None = None
+
+    async def start(self, method: str, body: bytes | None, metadata: Metadata, *, may_leave: bool) -> Call:
+        """Begin a call, or a stream if there is no *body*.  `end` must follow.  Raises WireError."""
+        call = await self.channel.start(block_of(method, self.channel.endpoint, metadata), body, last=body is not None)
+        if may_leave:
+            self._methods[call] = method
+        return call
+
+    async def end(self, call: Call, *, is_answered: bool = False) -> None:
+        """Forget *call*, and cancel it unless it is answered."""
+        self._methods.pop(call, None)
+        if not is_answered:
+            await self.channel.cancel(call)
+
+    def leave(self, methods: Container[str]) -> None:
+        """End the calls of *methods* with LEFT.
+
+        Calls that are receiving a message stay: on a slow link, that message may be what delays the health check.
+        """
+        for call, method in list(self._methods.items()):
+            if method in methods and not call.is_partial:
+                self.channel.apply(partial(self.channel.http2.cancel, call))
+
+    async def ask(
+        self, method: str, body: bytes, metadata: Metadata, until_s: float | None, *, may_leave: bool = False
+    ) -> bytes | Outcome:
+        """Return the member's response, or how the call has ended without one."""
+        try:
+            call = await self.start(method, body, metadata, may_leave=may_leave)
+        except WireError as error:
+            return Outcome(Code.UNAVAILABLE, str(error), refused=True)
+        answer = None
+        try:
+            answer = await self.channel.receive(call, until_s)
+        except TimeoutError as error:
+            drop_tracebacks(error)
+            return DEADLINE_EXCEEDED
+        finally:
+            await self.end(call, is_answered=answer is not None)
+        if answer is not None:
+            return answer
+        outcome = outcome_of(call)
+        return outcome if outcome.code else LOST
+
+    async def version(self, until_s: float) -> str | Outcome:
+        """Return the member's release, which is empty if it denies the request, or how that has failed."""
+        if self._version is None:
+            outcome = await self.ask(STATUS, b"", (), until_s, may_leave=True)
+            if isinstance(outcome, Outcome) and is_interrupted(outcome):
+                return outcome
+            try:
+                self._version = StatusResponse.FromString(outcome).version if isinstance(outcome, bytes) else ""
+            except DecodeError as error:
+                return Outcome(Code.INTERNAL, str(error))
+        return self._version
+
+
+def outcome_of(call: Call) -> Outcome:
+    """Return how *call* has ended."""
+    return LEFT if call.outcome is CANCELLED else call.outcome or LOST
