@@ -15,6 +15,7 @@ from google.protobuf.message import DecodeError
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.serve import Drain
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.client.lease_clock import RETRY_S_MAX
 from actcd.net.rpc import Code, Status
 from actcd.override import override
 from actcd.proto.kv_pb2 import Event
@@ -129,7 +130,7 @@ class RegistryActor(NodeActor[RegistryMessage]):
                 if message.number == WATCH_STREAM:
                     self._stop_following(message.status.message)
                 else:
-                    self._lease_stream_open = False  # the next renewal opens it again
+                    self._renew_on_new_stream()
             case _:
                 assert_never(message)
 
@@ -213,6 +214,12 @@ class RegistryActor(NodeActor[RegistryMessage]):
 
     # -- the lease ---------------------------------------------------------------------------------------------------
 
+    def _renew_on_new_stream(self) -> None:
+        """Renew soon, because a renewal may have been lost with the stream."""
+        self._lease_stream_open = False
+        if self._renew_at_s is not None:
+            self._renew_at_s = min(self._renew_at_s, self._now_s + RETRY_S_MAX)
+
     def _close_session(self) -> None:
         if self._lease_stream_open:
             self._lease_stream_open = False
@@ -245,7 +252,7 @@ class RegistryActor(NodeActor[RegistryMessage]):
         except DecodeError as error:
             self._upstream.tell(CloseStream(message.number, self.actor_ref))
             if message.number == LEASE_STREAM:
-                self._lease_stream_open = False  # the next renewal opens it again
+                self._renew_on_new_stream()
             else:
                 self._stop_following(str(error))
             return

@@ -1,6 +1,8 @@
 """Combines renewals of leases: of all clients' requests, at most one per lease is in flight to a member.  Pure.
 
-Each request gets its own response.  A request that arrives while the same lease is being renewed shares that renewal.
+Each request gets its own response, from a renewal that was sent after it, because clients count the TTL from their
+request.  So requests that arrive while their lease is being renewed share the next renewal.
+
 All renewals use one stream to a member, which the member ends if it rejects one of them.  The renewals that were in
 flight are then repeated one at a time, so that only the client of the rejected one gets the error.
 """
@@ -17,25 +19,23 @@ class KeepAlives:
 
     def __init__(self) -> None:
         self._queue: deque[int] = deque()
-        self._asking: dict[int, None] = {}
-        """Leases whose renewal is in flight, in the order of the requests."""
+        """Leases with waiting clients, and without a renewal in flight."""
+        self._asking: dict[int, list[StreamId]] = {}
+        """The client streams that wait for each renewal in flight, in the order of the requests."""
         self._waiting: dict[int, list[StreamId]] = {}
-        """The client streams that wait for the renewal of each lease."""
+        """The client streams that wait for the next renewal of each lease."""
         self._one_by_one = False
 
     @property
     def idle(self) -> bool:
         """Whether no client waits for a renewal."""
-        return not self._waiting
+        return not self._waiting and not self._asking
 
     def ask(self, stream: StreamId, lease: int) -> None:
         """Add a request from a client's *stream*."""
-        waiting = self._waiting.get(lease)
-        if waiting is None:
-            self._waiting[lease] = [stream]
+        if lease not in self._waiting and lease not in self._asking:
             self._queue.append(lease)
-        else:
-            waiting.append(stream)
+        self._waiting.setdefault(lease, []).append(stream)
 
     def to_send(self) -> list[int]:
         """Return the leases to renew now.  Call it only while a stream to a member is open."""
@@ -46,19 +46,23 @@ class KeepAlives:
             leases = [self._queue.popleft()]
         else:
             leases = []
-        self._asking.update(dict.fromkeys(leases))
+        self._asking.update({lease: self._waiting.pop(lease) for lease in leases})
         return leases
 
     def answered(self, lease: int) -> list[StreamId]:
         """Return the streams that get the response about *lease*; a stream occurs once for each of its requests."""
-        self._asking.pop(lease, None)
-        if not self._asking and not self._queue:
+        if lease in self._asking and lease in self._waiting:
+            self._queue.append(lease)
+        streams = self._asking.pop(lease, [])
+        if self.idle:
             self._one_by_one = False
-        return self._waiting.pop(lease, [])
+        return streams
 
     def lost(self) -> None:
         """Queue the renewals in flight again, because the stream to the member was lost."""
         self._queue.extendleft(reversed(self._asking))
+        for lease, streams in self._asking.items():
+            self._waiting[lease] = streams + self._waiting.get(lease, [])
         self._asking.clear()
 
     def refused(self) -> list[StreamId]:
@@ -76,15 +80,18 @@ class KeepAlives:
 
     def fail_all(self) -> list[StreamId]:
         """Drop all requests; return the streams that waited."""
+        self.lost()
         waited = [stream for streams in self._waiting.values() for stream in streams]
         self._waiting.clear()
         self._queue.clear()
-        self._asking.clear()
         self._one_by_one = False
         return waited
 
     def forget(self, stream: StreamId) -> None:
         """Drop the requests of a *stream* that has ended.  Renewals in flight continue."""
+        for streams in self._asking.values():
+            if stream in streams:
+                streams[:] = [each for each in streams if each != stream]
         for lease in [lease for lease, streams in self._waiting.items() if stream in streams]:
             left = [each for each in self._waiting[lease] if each != stream]
             if left or lease in self._asking:

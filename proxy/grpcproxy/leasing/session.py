@@ -201,11 +201,9 @@ class LeasingSession:
             self._pinged_s = None
 
     def pings_ended(self) -> None:
-        """Renew on another stream."""
-        self._pings = None
-        if self._pinged_s is not None:
-            self._pinged_s = None
-            self._next_s = self._upstream.now_s() + RETRY_S
+        """Renew soon on another stream: a renewal may have been lost with this one, or the lease with a restore."""
+        self._pings = self._pinged_s = None
+        self._next_s = min(self._next_s, self._upstream.now_s() + RETRY_S)
 
     # -- the watch -----------------------------------------------------------------------------------------------------
 

@@ -13,7 +13,9 @@ def test_requests_for_a_lease_share_a_renewal_and_each_gets_an_answer() -> None:
     assert renewals.to_send() == [7]
     renewals.ask(3, 7)
     assert renewals.to_send() == []
-    assert renewals.answered(7) == [1, 2, 1, 3]
+    assert renewals.answered(7) == [1, 2, 1]
+    assert renewals.to_send() == [7], "the member may have renewed the lease long before the last request"
+    assert renewals.answered(7) == [3]
     assert renewals.idle
     renewals.ask(1, 7)
     assert renewals.to_send() == [7], "the next request renews anew"
