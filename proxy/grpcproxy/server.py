@@ -90,7 +90,7 @@ class WatchProbe:
         except DecodeError:
             self._end(False)
         else:
-            self._end(not answer.canceled or answer.cancel_reason in {PermissionDenied.text, UserEmpty.text})
+            self._end(not answer.canceled or answer.cancel_reason.endswith((PermissionDenied.text, UserEmpty.text)))
 
     def finish(self, status: Status) -> None:
         """Report a failure."""

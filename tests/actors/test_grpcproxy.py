@@ -26,18 +26,14 @@ from actcd.proto.rpc_pb2 import (
     WatchRequest,
     WatchResponse,
 )
+from actcd.proxy.grpcproxy.errors import NO_LEADER
 from actcd.proxy.grpcproxy.lease.actor import FAILED_MAX, LeaseProxyActor
 from actcd.proxy.grpcproxy.messages import (
-    ClientBlocked,
     ClientClosed,
     ClientHalfClosed,
     ClientMessage,
-    ClientOpened,
     CloseStream,
-    Finish,
     Forward,
-    Frames,
-    Group,
     MessageReceived,
     OpenStream,
     ProxyMembersUpdate,
@@ -48,58 +44,13 @@ from actcd.proxy.grpcproxy.messages import (
 from actcd.proxy.grpcproxy.methods import KEEP_ALIVE, WATCH
 from actcd.proxy.grpcproxy.register import RegistryActor, encode_endpoint
 from actcd.proxy.grpcproxy.settings import ProxyOptions
-from actcd.proxy.grpcproxy.watch.actor import NO_LEADER, WatchProxyActor
+from actcd.proxy.grpcproxy.watch.actor import WatchProxyActor
 from tests.actors.dispatcher import TestDispatcher
+from tests.actors.proxy_middle import LOST, SOMEBODY, Middle
 from tests.support.fakes import FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
-
-LOST = Status(Code.UNAVAILABLE, "connection lost")
-ANYBODY = Group("", wants_leader=False, metadata=())
-SOMEBODY = Group("token", wants_leader=True, metadata=(("token", "token"),))
-
-
-class Middle:
-    """An actor between clients and members, both played by the test."""
-
-    def __init__(self, make: Any, **more: Any) -> None:
-        self.dispatcher = TestDispatcher()
-        self.upstream, self.front = FakeMailbox(), FakeMailbox()
-        self.actor = self.dispatcher.spawn(make, upstream=self.upstream, **more)
-
-    def tell(self, *messages: Any) -> None:
-        self.dispatcher.tell(self.actor, *messages)
-
-    def open(self, *clients: int, group: Group = ANYBODY) -> None:
-        """Open the streams of these clients."""
-        self.tell(*(ClientOpened(client, group, self.front) for client in clients))
-
-    def asked(self, kind: type[Any]) -> list[Any]:
-        """Return and remove the messages of one kind to the member, oldest first."""
-        found = [message for message in self.upstream.messages if type(message) is kind]
-        self.upstream.messages[:] = [message for message in self.upstream.messages if type(message) is not kind]
-        return found
-
-    def stream(self) -> int:
-        """Connect the only open stream to the member, and return its number."""
-        [opened] = self.asked(OpenStream)
-        self.tell(StreamOpened(opened.number))
-        return int(opened.number)
-
-    def received(self) -> dict[int, list[bytes]]:
-        """Return the frames sent to clients since the last call."""
-        found: dict[int, list[bytes]] = {}
-        for message in self.front.messages:
-            if isinstance(message, Frames):
-                for number, frame in message.frames:
-                    found.setdefault(number, []).append(frame)
-        self.front.messages[:] = [message for message in self.front.messages if not isinstance(message, Frames)]
-        return found
-
-    def ended(self) -> list[tuple[tuple[int, ...], Status]]:
-        """Return the ends of clients' streams."""
-        return [(tuple(each.numbers), each.status) for each in self.front.messages if isinstance(each, Finish)]
 
 
 def renewal(lease: int) -> bytes:
@@ -205,12 +156,6 @@ def watches() -> Iterator[Middle]:
     assert middle.dispatcher.crashes == []
 
 
-def allow(watches: Middle, revision: int = 4) -> None:
-    """Answer the reads that check the permission to watch."""
-    answer = RangeResponse(header=ResponseHeader(revision=revision)).SerializeToString()
-    watches.tell(*(Reply(each.token, answer) for each in watches.asked(Forward)))
-
-
 def member_creates(watches: Middle, number: int, revision: int = 4) -> list[int]:
     """Answer the requests for watchers as the member, and return their ids there."""
     ids = []
@@ -236,7 +181,6 @@ def test_equal_watchers_share_one_of_the_member(watches: Middle) -> None:
     """Each client gets its events without gaps or repetitions, even if the member is replaced."""
     watches.open(1, 2)
     watches.tell(ClientMessage(1, create(b"k")), ClientMessage(2, create(b"k")))
-    allow(watches)
     number = watches.stream()
     [watch_id] = member_creates(watches, number)
     watches.tell(MessageReceived(number, event(watch_id, b"k", 5)))
@@ -246,8 +190,11 @@ def test_equal_watchers_share_one_of_the_member(watches: Middle) -> None:
     assert (watches.received(), watches.ended()) == ({}, [])
     number = watches.stream()
     [again] = [WatchRequest.FromString(each.body).create_request for each in watches.upstream.of(SendMessage)]
-    assert (again.key, again.start_revision) == (b"k", 6)
-    [watch_id] = member_creates(watches, number)
+    assert (again.key, again.start_revision) == (b"k", 5), (
+        "a start in the future would stop the progress of the whole stream"
+    )
+    [watch_id] = member_creates(watches, number, 5)
+    watches.tell(MessageReceived(number, event(watch_id, b"k", 5)))
     watches.tell(MessageReceived(number, event(watch_id, b"k", 7)))
     received = watches.received()
     assert [revisions(received[client]) for client in (1, 2)] == [[7], [7]]
@@ -257,28 +204,11 @@ def test_equal_watchers_share_one_of_the_member(watches: Middle) -> None:
     assert samples["etcd_grpc_proxy_watchers_coalescing_total"] == 1
 
 
-def test_watching_needs_the_permission_to_read(watches: Middle) -> None:
-    """This holds even if other clients watch the same key. Without a reachable member, the client must retry."""
-    watches.open(1, 2)
-    watches.tell(ClientMessage(1, create(b"k")))
-    [check] = watches.asked(Forward)
-    watches.tell(Reply(check.token, Status(Code.PERMISSION_DENIED, "etcdserver: permission denied")))
-    [frame] = watches.received()[1]
-    told = WatchResponse.FromString(frame)
-    assert (told.created, told.canceled, told.cancel_reason) == (True, True, "etcdserver: permission denied")
-    watches.tell(ClientMessage(2, create(b"k")))
-    [check] = watches.asked(Forward)
-    watches.tell(Reply(check.token, Status(Code.UNAVAILABLE, "nobody there")))
-    assert watches.ended() == [((2,), Status(Code.UNAVAILABLE, "nobody there"))]
-    assert watches.asked(OpenStream) == []
-
-
 def test_only_clients_that_require_a_leader_are_notified_of_its_loss(watches: Middle) -> None:
     """All others wait for the next leader."""
     watches.open(1)
     watches.open(2, group=SOMEBODY)
     watches.tell(ClientMessage(1, create(b"k")), ClientMessage(2, create(b"k")))
-    allow(watches)
     opened = watches.asked(OpenStream)
     assert [each.method for each in opened] == [WATCH, WATCH]
     watches.tell(*(StreamOpened(each.number) for each in opened))
@@ -288,30 +218,13 @@ def test_only_clients_that_require_a_leader_are_notified_of_its_loss(watches: Mi
     assert [each.metadata for each in watches.asked(OpenStream)] == [()]
 
 
-def test_a_slow_reader_is_skipped_and_catches_up(watches: Middle) -> None:
-    """Its events are in the member's history and do not wait in any queue."""
-    watches.open(1, 2)
-    watches.tell(ClientMessage(1, create(b"k")), ClientMessage(2, create(b"k")))
-    allow(watches)
-    number = watches.stream()
-    [watch_id] = member_creates(watches, number)
-    watches.received()
-    watches.tell(ClientBlocked(1, blocked=True), MessageReceived(number, event(watch_id, b"k", 5)))
-    assert list(watches.received()) == [2]
-    watches.tell(ClientBlocked(1, blocked=False))
-    [again] = [WatchRequest.FromString(each.body).create_request for each in watches.upstream.of(SendMessage)]
-    assert again.start_revision == 5
-
-
 def test_the_last_client_closes_the_stream_of_watches(watches: Middle) -> None:
     """This includes a client that left before its watcher was permitted."""
     watches.open(1, 2)
     watches.tell(ClientMessage(1, create(b"k")))
-    allow(watches)
     number = watches.stream()
     watches.tell(ClientMessage(2, create(b"k")), ClientClosed(2), ClientClosed(1))
     assert [each.number for each in watches.asked(CloseStream)] == [number]
-    allow(watches)
     watches.tell(MessageReceived(number, event(0, b"k", 5)), StreamEnded(number, LOST), Tick(1.0))
     assert (watches.received(), watches.asked(OpenStream)) == ({}, [])
 
@@ -322,7 +235,6 @@ def test_a_member_that_sends_an_invalid_message_is_replaced(watches: Middle) -> 
     watches.tell(ClientMessage(1, create(b"k")), ClientMessage(2, b"\xff"))
     [(numbers, status)] = watches.ended()
     assert (numbers, status.code) == ((2,), Code.INTERNAL)
-    allow(watches)
     number = watches.stream()
     watches.tell(MessageReceived(number, b"\xff"), Tick(1.0))
     assert [each.number for each in watches.asked(CloseStream)] == [number]
@@ -396,6 +308,16 @@ def test_a_proxy_that_lost_its_lease_registers_again() -> None:
     assert len(registry.dispatcher.logged("this proxy's lease has expired; registering again")) == 1
     grants = [each for each in registry.upstream.of(Forward)[before:] if each.method.endswith("/LeaseGrant")]
     assert len(grants) == 1
+
+
+def test_a_renewal_of_the_registration_that_is_lost_with_its_stream_is_repeated_soon() -> None:
+    registry = Registry()
+    registry.tell(Tick(1.0))
+    registry.answer("/LeaseGrant", LeaseGrantResponse(ID=9, TTL=6))
+    registry.answer("/Put", PutResponse())
+    registry.tell(Tick(3.0))
+    registry.tell(StreamEnded(registry.upstream.last(OpenStream).number, LOST), Tick(3.5))
+    assert [each.body for each in registry.upstream.of(SendMessage)] == [renewal(9)] * 2
 
 
 def test_an_invalid_message_ends_only_its_stream_of_the_registry() -> None:

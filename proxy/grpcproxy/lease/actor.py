@@ -8,10 +8,10 @@ from google.protobuf.message import DecodeError
 
 from actcd.actors.messages.common import Tick
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
-from actcd.core.errors import NoLeader
 from actcd.net.rpc import OK, Code, Status
 from actcd.override import override
 from actcd.proto.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse
+from actcd.proxy.grpcproxy.errors import NO_LEADER, is_members_fault, malformed
 from actcd.proxy.grpcproxy.lease.keepalives import KeepAlives
 from actcd.proxy.grpcproxy.messages import (
     ClientBlocked,
@@ -28,16 +28,11 @@ from actcd.proxy.grpcproxy.messages import (
 )
 from actcd.proxy.grpcproxy.methods import KEEP_ALIVE
 from actcd.proxy.grpcproxy.upstream.shared_streams import Groups, GroupStream
-from actcd.services.errors import status_of, undecodable
+from actcd.services.errors import undecodable
 
 if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.proxy.grpcproxy.messages import FrontMessage, Group, UpstreamMessage
-
-AGAIN: Final = frozenset({Code.OK, Code.UNAVAILABLE, Code.CANCELLED})
-"""Codes after which the stream is opened again, without an error for the clients."""
-
-NO_LEADER: Final = status_of(NoLeader())
 
 
 class Upstream(GroupStream):
@@ -154,8 +149,9 @@ class LeaseProxyActor(NodeActor[LeasesMessage]):
         upstream.failed_count = 0
         try:
             lease = LeaseKeepAliveResponse.FromString(message.body).ID
-        except DecodeError:
-            self._lost(self._groups.give_up(message.number))
+        except DecodeError as error:
+            self._groups.close(upstream)
+            self._lost(StreamEnded(message.number, malformed(error)))
             return
         streams = [number for number in upstream.renewals.answered(lease) if number in self._clients]
         if streams:
@@ -172,7 +168,7 @@ class LeaseProxyActor(NodeActor[LeasesMessage]):
         if upstream is None:
             return
         status = message.status
-        if status.code not in AGAIN:
+        if not is_members_fault(status):
             self._finish(upstream.renewals.refused(), status)
             return
         upstream.failed_count += 1

@@ -1,7 +1,7 @@
 """Streams to the members that clients share, one for each group.
 
-Knows the clients of each group, and whether its stream is open.  The actors define the messages on the streams.  Stream
-numbers are unique within a Groups.
+Knows the clients of each group, and whether its stream is open.  The actors define the messages on the streams.  Each
+attempt has its own stream number, so late events of an earlier one are ignored.
 """
 
 from __future__ import annotations
@@ -9,8 +9,7 @@ from __future__ import annotations
 from itertools import count
 from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
-from actcd.net.rpc import Code, Status
-from actcd.proxy.grpcproxy.messages import CloseStream, OpenStream, SendMessage, StreamEnded
+from actcd.proxy.grpcproxy.messages import CloseStream, OpenStream, SendMessage
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -26,7 +25,7 @@ class GroupStream:
 
     def __init__(self, group: Group, number: int) -> None:
         self.group: Final = group
-        self.number: Final = number
+        self.number = number
         self.clients: Final[set[int]] = set()
         self.is_open = False
         """Whether the stream is open or has been requested."""
@@ -54,6 +53,9 @@ class Groups(Generic[U]):
     def __iter__(self) -> Iterator[U]:
         return iter(self._by_number.values())
 
+    def __len__(self) -> int:
+        return len(self._by_number)
+
     def join(self, group: Group, client: int) -> U:
         """Add *client* to *group*, and return the stream of the group."""
         found = self._by_group.get(group)
@@ -70,11 +72,11 @@ class Groups(Generic[U]):
             return False
         del self._by_group[stream.group], self._by_number[stream.number]
         if stream.is_open:
-            self._upstream.tell(CloseStream(stream.number, self._tell))
+            self.close(stream)
         return True
 
     def get(self, number: int) -> U | None:
-        """Return the stream *number*; None if its group has ended."""
+        """Return the stream *number*; None if it or its group has ended."""
         return self._by_number.get(number)
 
     def open(self, stream: U) -> None:
@@ -93,12 +95,13 @@ class Groups(Generic[U]):
 
     def ended(self, number: int) -> U | None:
         """Mark the stream *number* as closed and return it; None if its group has ended."""
-        stream = self._by_number.get(number)
+        stream = self._by_number.pop(number, None)
         if stream is not None:
             stream.is_open = stream.connected = False
+            stream.number = next(self._id_counter)
+            self._by_number[stream.number] = stream
         return stream
 
-    def give_up(self, number: int) -> StreamEnded:
-        """Close a stream after a malformed message; return the end that the actor handles in place of a real one."""
-        self._upstream.tell(CloseStream(number, self._tell))
-        return StreamEnded(number, Status(Code.UNAVAILABLE, "malformed response"))
+    def close(self, stream: U) -> None:
+        """End *stream* at the member.  No StreamEnded follows."""
+        self._upstream.tell(CloseStream(stream.number, self._tell))

@@ -2,59 +2,48 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.proto.rpc_pb2 import WatchCreateRequest, WatchRequest
 
 if TYPE_CHECKING:
-    from actcd.proxy.grpcproxy.watch.watcher import Watcher
+    from actcd.proxy.grpcproxy.watch.watcher import KeyRange, Watcher
 
 
 class WatchBroadcast:
-    """Feeds all *receivers* from one watcher of the range [key, end) at a member."""
+    """Feeds all *receivers* from one watcher of *keys* at a member."""
 
-    __slots__ = ("created", "created_revision", "end", "id", "key", "next_revision", "receivers")
+    __slots__ = ("created_revision", "earlier_requests_count", "id", "keys", "next_revision", "receivers")
 
-    def __init__(self, key: bytes, end: bytes, next_revision: int) -> None:
+    def __init__(self, keys: KeyRange, next_revision: int) -> None:
         self.id = 0
-        """Watch id at the member.  It changes when the stream is opened again."""
-        self.key = key
-        self.end = end
+        """Watch id at the member; 0 until its creation is requested."""
+        self.keys: Final = keys
         self.next_revision = next_revision
-        """Lowest revision from which no event was received yet."""
-        self.created = False
+        """All events below this revision were received.  0: it starts at its creation, which is not confirmed yet."""
         self.created_revision = 0
-        """Revision of the store at the creation.  Events after it are live, those before it are history."""
-        self.receivers: dict[Watcher, None] = {}
-
-    @property
-    def synced(self) -> bool:
-        """Whether it has caught up with the revision at its creation."""
-        return self.created and self.next_revision > self.created_revision
-
-    def may_take(self, watcher: Watcher) -> bool:
-        """Whether *watcher* can join: it would miss no event, and would not wait for history that it does not need."""
-        if not self.created:
-            return self.next_revision == watcher.next_revision
-        if watcher.start_now and not watcher.announced:
-            return self.synced
-        return self.next_revision <= watcher.next_revision
+        """Revision of the store at the creation.  Events after it are live, the others are history."""
+        self.earlier_requests_count = 0
+        """Progress requests on the stream before its creation."""
+        self.receivers: Final[dict[Watcher, None]] = {}
 
     def take(self, watcher: Watcher) -> None:
-        if self.created and watcher.start_now and not watcher.announced:
-            # A watcher without a start revision does not need the events that were received before.
-            watcher.next_revision = max(watcher.next_revision, self.next_revision)
         self.receivers[watcher] = None
         watcher.broadcast = self
 
-    def request(self) -> bytes:
-        """Return the request that creates the watcher at the member."""
+    def request(self, known_revision: int) -> WatchRequest:
+        """Return the request that creates the watcher at a member that has reached *known_revision*.
+
+        It starts no later than that, because a member answers no progress request of a stream while any of its watchers
+        starts in the future.  The receivers skip repeated events.
+        """
+        key, end = self.keys
         create = WatchCreateRequest(
-            key=self.key,
-            range_end=self.end,
-            start_revision=self.next_revision,
+            key=key,
+            range_end=end,
+            start_revision=min(self.next_revision, known_revision),
             progress_notify=True,
             prev_kv=True,
             watch_id=self.id,
         )
-        return WatchRequest(create_request=create).SerializeToString()
+        return WatchRequest(create_request=create)

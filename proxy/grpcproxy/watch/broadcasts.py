@@ -1,261 +1,119 @@
-"""Combines the watchers of one group of clients into a few watchers on one stream to a member.  Pure.
+"""The watchers on one stream to a member, and the clients' watchers that each of them feeds.  Pure.
 
-A group consists of clients with the same token and the same requirement for a leader, so no client gets events that it
-may not read.  Watchers of the same range share a watcher at the member (a broadcast).  A watcher that starts in the
-past has its own broadcast until that has caught up, and then joins the current one.  When the member is lost, all
-broadcasts continue at another one, from the revision that they had reached.
-
-The methods append their output to `requests` (to the member) and `frames` (to clients); the caller empties these lists.
+Watchers share a broadcast in two cases only: they need the same request, which has not been sent yet, or their own
+broadcast has caught up with the shared one of its range.  So the member judges each new watcher after its client has
+asked for it: the permission, the present revision, and whether its history is compacted.
 """
 
 from __future__ import annotations
 
-from collections import deque
+from collections import OrderedDict, deque
 from typing import TYPE_CHECKING, Final
 
-from actcd.proto.rpc_pb2 import (
-    ResponseHeader,
-    WatchCancelRequest,
-    WatchProgressRequest,
-    WatchRequest,
-    WatchResponse,
-)
+from actcd.proto.rpc_pb2 import WatchCancelRequest, WatchProgressRequest, WatchRequest
 from actcd.proxy.grpcproxy.watch.broadcast import WatchBroadcast
-from actcd.proxy.grpcproxy.watch.watcher import Batch, Watcher
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from actcd.proxy.grpcproxy.watch.watcher import KeyRange, Watcher
 
-PROGRESS_ID: Final = -1
-"""Watch id of a response that applies to all watchers of a stream."""
+CREATING_MAX: Final = 64
+"""Creations in flight.  Further ones wait and are combined, so a crowd of clients costs the member few watchers."""
+
+OVERTAKEN_MAX: Final = 128
+"""Responses that a confirmation can overtake: the length of etcd's queue for the events and progress of a stream."""
 
 
 class WatchBroadcasts:
-    """The watchers of one group."""
+    """Lasts as long as its stream."""
 
-    def __init__(self, prefix: bytes = b"") -> None:
-        """*prefix* is removed from keys in messages to clients."""
-        self._cut: Final = len(prefix)
-        self._by_range: dict[tuple[bytes, bytes], list[WatchBroadcast]] = {}
-        self._by_id: dict[int, WatchBroadcast] = {}
-        self._creating: deque[WatchBroadcast | None] = deque()
-        """Broadcasts whose creation is unconfirmed, in the order of the requests and responses; None for those canceled
-        since."""
-        self._progress_wanted: dict[int, None] = {}
+    def __init__(self) -> None:
+        self._unsent: OrderedDict[tuple[KeyRange, int], WatchBroadcast] = OrderedDict()
+        self.creating: Final[deque[WatchBroadcast]] = deque()
+        """In the order of the requests, because a rejection has no id.  Cancelled ones have no receivers."""
+        self.confirmed: Final[dict[int, WatchBroadcast]] = {}
+        self._shared: dict[KeyRange, WatchBroadcast] = {}
+        self._requests: list[WatchRequest] = []
         self._last_id = 0
-        self._connected = False
-        self.header: ResponseHeader = ResponseHeader()
-        """Header of the latest response."""
-        self.requests: list[bytes] = []
-        self.frames: list[tuple[int, bytes]] = []
-        self.events_saved = 0
-        """Events that were delivered without a separate event from a member, as in etcd's metric events_coalescing."""
-        self.watcher_count = 0
+        self._progress_requests_count = 0
+        self._settled_count = 0
+        """At least this many progress requests were answered or dropped.  A member drops them without notice."""
 
-    @property
-    def broadcast_count(self) -> int:
-        """Number of watchers at the member."""
-        return sum(map(len, self._by_range.values()))
-
-    # -- clients -----------------------------------------------------------------------------------------------------
-
-    def add(self, watcher: Watcher) -> None:
-        """Feed *watcher* from the most advanced broadcast that suits it, or from a new one."""
-        self.watcher_count += 1
-        broadcasts = self._by_range.setdefault((watcher.key, watcher.end), [])
-        fitting = [each for each in broadcasts if each.may_take(watcher)]
-        if fitting:
-            broadcast = max(fitting, key=lambda each: each.next_revision)
-            broadcast.take(watcher)
-            if broadcast.created:
-                self._announce(watcher)
-            return
-        broadcast = WatchBroadcast(watcher.key, watcher.end, watcher.next_revision)
-        broadcasts.append(broadcast)
-        broadcast.take(watcher)
-        if self._connected:
-            self._create(broadcast)
+    def add(self, watcher: Watcher, next_revision: int) -> None:
+        """Feed *watcher* from a new watcher at the member, which starts at *next_revision*; 0: at its creation."""
+        place = (watcher.keys, next_revision)
+        if place not in self._unsent:
+            self._unsent[place] = WatchBroadcast(*place)
+        self._unsent[place].take(watcher)
 
     def remove(self, watcher: Watcher) -> None:
-        """Detach *watcher*.  It can be added again, and then continues where it was."""
+        """Stop feeding *watcher*, which keeps its position.  A broadcast ends with its last receiver."""
         broadcast = watcher.broadcast
         if broadcast is None:
             return
-        watcher.broadcast = None
-        self.watcher_count -= 1
+        watcher.next_revision, watcher.broadcast = watcher.position, None
         del broadcast.receivers[watcher]
-        if not broadcast.receivers:
-            self._end(broadcast)
-
-    def want_progress(self, stream: int) -> None:
-        """Request a progress notification for *stream*."""
-        self._progress_wanted[stream] = None
-        if self._connected:
-            self.requests.append(WatchRequest(progress_request=WatchProgressRequest()).SerializeToString())
-
-    def forget(self, stream: int) -> None:
-        """Remove *stream*, whose watchers have been removed already."""
-        self._progress_wanted.pop(stream, None)
-
-    # -- the member --------------------------------------------------------------------------------------------------
-
-    def connected(self) -> None:
-        """Create all watchers on a new stream to a member."""
-        self._connected = True
-        for broadcasts in self._by_range.values():
-            for broadcast in broadcasts:
-                self._create(broadcast)
-        if self._progress_wanted:
-            self.requests.append(WatchRequest(progress_request=WatchProgressRequest()).SerializeToString())
-
-    def lost(self) -> None:
-        """Handle the loss of the stream to the member."""
-        self._connected = False
-        self._by_id.clear()
-        self._creating.clear()
-        self.requests.clear()
-        for broadcasts in self._by_range.values():
-            for broadcast in broadcasts:
-                broadcast.created = False
-
-    def receive(self, message: bytes) -> None:
-        """Handle one WatchResponse.  Raises DecodeError."""
-        answer = WatchResponse.FromString(message)
-        self.header = answer.header
-        if answer.created:
-            self._take_created(answer)
-        elif answer.watch_id == PROGRESS_ID and not answer.canceled:
-            self._take_progress(answer)
-        else:
-            broadcast = self._by_id.get(answer.watch_id)
-            if broadcast is None:
-                return  # canceled by this proxy
-            if answer.canceled:
-                self._take_canceled(broadcast, answer)
-            elif answer.events:
-                self._take_events(broadcast, answer)
-            else:
-                self._take_notice(broadcast, answer)
-
-    def _take_created(self, answer: WatchResponse) -> None:
-        broadcast = self._creating.popleft() if self._creating else None
-        if broadcast is None:
+        if broadcast.receivers:
             return
-        if answer.canceled:
-            self._take_canceled(broadcast, answer)
+        if not broadcast.id:
+            del self._unsent[broadcast.keys, broadcast.next_revision]
             return
-        broadcast.created = True
-        broadcast.created_revision = answer.header.revision
-        for watcher in broadcast.receivers:
-            self._announce(watcher)
+        self.confirmed.pop(broadcast.id, None)
+        if self._shared.get(broadcast.keys) is broadcast:
+            del self._shared[broadcast.keys]
+        self._requests.append(WatchRequest(cancel_request=WatchCancelRequest(watch_id=broadcast.id)))
 
-    def _take_canceled(self, broadcast: WatchBroadcast, answer: WatchResponse) -> None:
-        watchers = list(broadcast.receivers)
-        self._discard(broadcast)
-        compacted = answer.compact_revision
-        for watcher in watchers:
-            watcher.broadcast = None
-            self.watcher_count -= 1
-            if compacted and watcher.start_now and not watcher.announced:
-                watcher.next_revision = max(watcher.next_revision, compacted)
-            if compacted and watcher.next_revision >= compacted:
-                self.add(watcher)  # the compacted revisions concern only other watchers
-                continue
-            if not watcher.announced:
-                self._announce(watcher)
-            self._tell(watcher, watcher.canceled(answer.header, answer.cancel_reason, compacted))
+    def take_requests(self, known_revision: int) -> list[bytes]:
+        """Return the requests to send now to a member that has reached *known_revision*."""
+        requests, self._requests = self._requests, []
+        while self._unsent and len(self.creating) < CREATING_MAX:
+            _, broadcast = self._unsent.popitem(last=False)
+            broadcast.id = self._last_id = self._last_id + 1
+            broadcast.earlier_requests_count = self._progress_requests_count
+            self.creating.append(broadcast)
+            requests.append(broadcast.request(known_revision))
+        return [each.SerializeToString() for each in requests]
 
-    def _take_events(self, broadcast: WatchBroadcast, answer: WatchResponse) -> None:
-        if self._cut:
-            for event in answer.events:
-                event.kv.key = event.kv.key[self._cut :]
-                if event.HasField("prev_kv"):
-                    event.prev_kv.key = event.kv.key
-        batch = Batch(answer.header, answer.events)
-        for watcher in broadcast.receivers:
-            for frame in batch.frames_for(watcher):
-                self._tell(watcher, frame)
-        self.events_saved += len(broadcast.receivers) - 1
-        broadcast.next_revision = max(broadcast.next_revision, batch.last_revision + 1)
-        self._merge(broadcast)
+    def confirm(self, broadcast: WatchBroadcast, revision: int) -> None:
+        """Record that the member has created *broadcast* at *revision*."""
+        self._settled_count = max(self._settled_count, broadcast.earlier_requests_count - OVERTAKEN_MAX)
+        if broadcast.receivers:
+            broadcast.created_revision = revision
+            self.confirmed[broadcast.id] = broadcast
+            self.advance(broadcast, broadcast.next_revision or revision + 1, is_live=not broadcast.next_revision)
 
-    def _take_notice(self, broadcast: WatchBroadcast, answer: WatchResponse) -> None:
-        """Handle a progress notification: the member has sent all events of *broadcast* up to this revision."""
-        revision = answer.header.revision
-        broadcast.next_revision = max(broadcast.next_revision, revision + 1)
-        body = WatchResponse(header=answer.header).SerializeToString()
-        for watcher in broadcast.receivers:
-            watcher.next_revision = max(watcher.next_revision, revision + 1)
-            if watcher.progress:
-                self._tell(watcher, watcher.frame(body))
-        self._merge(broadcast)
+    def advance(self, broadcast: WatchBroadcast, next_revision: int, *, is_live: bool = True) -> None:
+        """Record that the receivers have all events below *next_revision*, and share them if they have caught up.
 
-    def _take_progress(self, answer: WatchResponse) -> None:
-        wanted, self._progress_wanted = self._progress_wanted, {}
-        if not wanted:
-            return
-        behind = {
-            watcher.stream
-            for broadcasts in self._by_range.values()
-            for broadcast in broadcasts
-            for watcher in broadcast.receivers
-            if not watcher.announced
-        }
-        body = WatchResponse(header=answer.header, watch_id=PROGRESS_ID).SerializeToString()
-        for stream in wanted:
-            if stream not in behind:
-                self.frames.append((stream, body))
-
-    # -- broadcasts --------------------------------------------------------------------------------------------------
-
-    def _create(self, broadcast: WatchBroadcast) -> None:
-        self._last_id += 1
-        broadcast.id = self._last_id
-        self._by_id[broadcast.id] = broadcast
-        self._creating.append(broadcast)
-        self.requests.append(broadcast.request())
-
-    def _merge(self, broadcast: WatchBroadcast) -> None:
-        """Move the receivers of *broadcast* to another one that is not ahead of it, if there is any.
-
-        They miss nothing there.
+        *is_live*: the member no longer reads history for *broadcast*.  Until then, no other watcher joins it, because a
+        compaction could cancel it.
         """
-        if not broadcast.synced:
+        broadcast.next_revision = max(broadcast.next_revision, next_revision)
+        if not broadcast.receivers or broadcast.next_revision <= broadcast.created_revision:
             return
-        for other in self._by_range[broadcast.key, broadcast.end]:
-            if other is not broadcast and other.synced and other.next_revision <= broadcast.next_revision:
-                for watcher in broadcast.receivers:
-                    other.receivers[watcher] = None
-                    watcher.broadcast = other
-                broadcast.receivers = {}
-                self._end(broadcast)
-                return
+        shared = self._shared.get(broadcast.keys, broadcast)
+        if is_live:
+            self._shared[broadcast.keys] = shared
+        if shared is not broadcast and shared.next_revision <= broadcast.next_revision:
+            for watcher in list(broadcast.receivers):
+                self.remove(watcher)
+                shared.take(watcher)
 
-    def _end(self, broadcast: WatchBroadcast) -> None:
-        watch_id = broadcast.id
-        known = self._by_id.get(watch_id) is broadcast
-        self._discard(broadcast)
-        if known:
-            self._creating = deque(None if each is broadcast else each for each in self._creating)
-            self.requests.append(WatchRequest(cancel_request=WatchCancelRequest(watch_id=watch_id)).SerializeToString())
+    def request_progress(self) -> None:
+        self._progress_requests_count += 1
+        self._requests.append(WatchRequest(progress_request=WatchProgressRequest()))
 
-    def _discard(self, broadcast: WatchBroadcast) -> None:
-        place = (broadcast.key, broadcast.end)
-        self._by_range[place].remove(broadcast)
-        if not self._by_range[place]:
-            del self._by_range[place]
-        if self._by_id.get(broadcast.id) is broadcast:
-            del self._by_id[broadcast.id]
+    def take_progress(self, revision: int) -> bool:
+        """Advance the broadcasts by the response to a progress request; return whether all are at *revision* now.
 
-    def _announce(self, watcher: Watcher) -> None:
-        if not watcher.announced:
-            watcher.announced = True
-            self._tell(watcher, watcher.created(self.header))
-
-    def _tell(self, watcher: Watcher, frame: bytes) -> None:
-        self.frames.append((watcher.stream, frame))
-
-
-def coalesced(coalescers: Iterable[WatchBroadcasts]) -> int:
-    """Return how many watchers at the members are saved."""
-    return sum(each.watcher_count - each.broadcast_count for each in coalescers)
+        The response says nothing about a broadcast that was created after the request, and whose confirmation has
+        overtaken it.  That is ruled out by a later revision, or by the number of responses.
+        """
+        self._settled_count += 1
+        is_complete = True
+        for broadcast in list(self.confirmed.values()):
+            if revision > broadcast.created_revision:
+                self._settled_count = max(self._settled_count, broadcast.earlier_requests_count + 1)
+            if self._settled_count > broadcast.earlier_requests_count:
+                self.advance(broadcast, revision + 1)
+            is_complete &= broadcast.next_revision > revision
+        return is_complete

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.core.wire import tags
 from actcd.core.wire.varint import varint
 from actcd.proto.kv_pb2 import Event
-from actcd.proto.rpc_pb2 import ResponseHeader, WatchCreateRequest, WatchResponse
+from actcd.proto.rpc_pb2 import WatchCreateRequest, WatchResponse
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -17,96 +17,89 @@ if TYPE_CHECKING:
 FRAGMENT_BYTES: Final = 1_572_864 + 512 * 1024
 """A larger response is sent in fragments if the client allows it.  This is a member's limit with default settings."""
 
+KeyRange = tuple[bytes, bytes]
+"""A key and the end of its range, as stored at the members."""
+
 
 class Watcher:
-    """A client's watcher, and its progress."""
+    """A client's watcher, and its position."""
 
     __slots__ = (
-        "announced",
         "broadcast",
         "drops",
-        "end",
         "fragment",
         "id",
-        "key",
+        "keys",
         "next_revision",
         "prev_kv",
-        "progress",
-        "start_now",
+        "progress_notify",
+        "start_revision",
         "stream",
     )
 
-    def __init__(self, stream: int, watch_id: int, request: WatchCreateRequest, start: int, now: int) -> None:
-        """Watch the range of *request*, as stored at the members, from revision *start*; from *now* on if that is 0.
-
-        *now* is the first revision that the client cannot have seen.
-        """
+    def __init__(self, stream: int, request: WatchCreateRequest) -> None:
         self.stream: Final = stream
-        self.id: Final = watch_id
-        self.key: Final = request.key
-        self.end: Final = request.range_end
-        self.progress: Final = request.progress_notify
+        self.id = request.watch_id
+        self.keys: Final[KeyRange] = (request.key, request.range_end)
+        self.start_revision: Final = request.start_revision
+        self.progress_notify: Final = request.progress_notify
         self.prev_kv: Final = request.prev_kv
         self.fragment: Final = request.fragment
         self.drops: Final = frozenset(request.filters)
         """Types of events to leave out.  A filter has the same number as the type that it removes."""
-        self.start_now: Final = not start
-        self.next_revision = start or now
-        """Lowest revision whose events it has not been sent."""
-        self.announced = False
-        """Whether the client got the confirmation of its creation."""
+        self.next_revision = 0
+        """Its position when it last joined or left a broadcast; 0 until its creation is confirmed."""
         self.broadcast: WatchBroadcast | None = None
+        """None while it skips events, because its client is blocked."""
 
-    def created(self, header: ResponseHeader) -> bytes:
-        """Return the message that confirms its creation."""
-        own_header = ResponseHeader()
-        own_header.CopyFrom(header)
-        if self.start_now:
-            own_header.revision = self.next_revision - 1
-        return self.frame(WatchResponse(header=own_header, created=True).SerializeToString())
+    @property
+    def position(self) -> int:
+        """It was sent all its events below this revision, and no others."""
+        return self.next_revision if self.broadcast is None else max(self.next_revision, self.broadcast.next_revision)
 
-    def canceled(self, header: ResponseHeader, reason: str = "", compacted: int = 0) -> bytes:
-        """Return the message that reports its end."""
-        answer = WatchResponse(header=header, canceled=True, cancel_reason=reason, compact_revision=compacted)
-        return self.frame(answer.SerializeToString())
+    def is_at(self, revision: int) -> bool:
+        """Whether a member would report its progress to *revision*."""
+        return self.position == revision + 1 and self.start_revision <= revision
 
     def frame(self, body: bytes) -> bytes:
         """Add this watcher's id to *body*, an encoded WatchResponse without one."""
-        return body + tags.WATCH_RESPONSE_WATCH_ID + varint(self.id) if self.id else body
+        return body + tags.WATCH_RESPONSE_WATCH_ID + varint(self.id)
 
 
 class Batch:
     """The events of one response, encoded once for each combination of the watchers' options."""
 
-    def __init__(self, header: ResponseHeader, events: Sequence[Event]) -> None:
-        self.header: Final = header
-        self._header_bytes: Final = WatchResponse(header=header).SerializeToString()
+    def __init__(self, response: WatchResponse, prefix: bytes) -> None:
+        """*prefix* is removed from the keys."""
+        events = response.events
+        if prefix:
+            for event in events:
+                event.kv.key = event.kv.key[len(prefix) :]
+                if event.HasField("prev_kv"):
+                    event.prev_kv.key = event.kv.key
+        self._header_bytes: Final = WatchResponse(header=response.header).SerializeToString()
         self._events: Final = events
-        self.first_revision: Final = min(event.kv.mod_revision for event in events)
-        self.last_revision: Final = max(event.kv.mod_revision for event in events)
-        self._forms: dict[tuple[frozenset[int], bool], list[bytes]] = {}
+        self._first_revision: Final = events[0].kv.mod_revision
+        self.last_revision: Final = events[-1].kv.mod_revision
+        self._bodies: dict[tuple[int, frozenset[int], bool, bool], list[bytes]] = {}
 
     def frames_for(self, watcher: Watcher) -> list[bytes]:
-        """Return the messages for *watcher*, and advance its revision."""
-        if watcher.next_revision > self.last_revision:
-            return []
-        pieces = self._pieces(watcher)
-        watcher.next_revision = self.last_revision + 1
+        """Return the messages with the events from the position of *watcher* on."""
+        form = (max(watcher.position, self._first_revision), watcher.drops, watcher.prev_kv, watcher.fragment)
+        bodies = self._bodies.get(form)
+        if bodies is None:
+            bodies = self._bodies[form] = self._encode_for(watcher)
+        return [watcher.frame(body) for body in bodies] if watcher.id else bodies
+
+    def events_for(self, watcher: Watcher) -> list[Event]:
+        position = watcher.position
+        return [each for each in self._events if each.kv.mod_revision >= position and each.type not in watcher.drops]
+
+    def _encode_for(self, watcher: Watcher) -> list[bytes]:
+        pieces = encode(self.events_for(watcher), prev_kv=watcher.prev_kv)
         if not pieces:
             return []
-        if not watcher.fragment or sum(map(len, pieces)) <= FRAGMENT_BYTES:
-            return [watcher.frame(self._header_bytes + b"".join(pieces))]
-        return [watcher.frame(part) for part in self._fragments(pieces)]
-
-    def _pieces(self, watcher: Watcher) -> list[bytes]:
-        if watcher.next_revision > self.first_revision:
-            new = [event for event in self._events if event.kv.mod_revision >= watcher.next_revision]
-            return encode(new, watcher.drops, prev_kv=watcher.prev_kv)
-        form = (watcher.drops, watcher.prev_kv)
-        pieces = self._forms.get(form)
-        if pieces is None:
-            pieces = self._forms[form] = encode(self._events, watcher.drops, prev_kv=watcher.prev_kv)
-        return pieces
+        return self._fragments(pieces) if watcher.fragment else [b"".join((self._header_bytes, *pieces))]
 
     def _fragments(self, pieces: Sequence[bytes]) -> list[bytes]:
         fragments: list[bytes] = []
@@ -122,12 +115,10 @@ class Batch:
         return fragments
 
 
-def encode(events: Sequence[Event], drops: frozenset[int], *, prev_kv: bool) -> list[bytes]:
-    """Return *events* as encoded fields of a WatchResponse, without the types in *drops*."""
+def encode(events: Sequence[Event], *, prev_kv: bool) -> list[bytes]:
+    """Return *events* as encoded fields of a WatchResponse."""
     pieces = []
     for event in events:
-        if event.type in drops:
-            continue
         shown = event
         if not prev_kv and event.HasField("prev_kv"):
             shown = Event(type=event.type, kv=event.kv)

@@ -2,17 +2,15 @@
 
 import http
 import json
-import queue
 import re
 import signal
 import subprocess
 import threading
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import grpc
 import pytest
@@ -35,6 +33,7 @@ from tests.e2e.harness import (
     running_together,
     wait_for,
 )
+from tests.e2e.proxies.calls import created, put, serializable, watching
 from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
@@ -97,62 +96,6 @@ def test_etcdctl_prints_the_same_as_through_etcds_proxy(tmp_path: Path, name: st
             reference, *subjects = beside.map(partial(outcome, step), sessions)
             for subject in subjects:
                 assert subject == reference, f"etcdctl {step}"
-
-
-class Watching:
-    """A watch call whose responses are read on a thread."""
-
-    def __init__(self, stubs: Stubs, *requests: rpc_pb2.WatchRequest, metadata: Any = ()) -> None:
-        self._requests: queue.Queue[rpc_pb2.WatchRequest | None] = queue.Queue()
-        for request in requests:
-            self._requests.put(request)
-        self.call = stubs.watch.Watch(iter(self._requests.get, None), metadata=metadata)
-        self.answers: list[rpc_pb2.WatchResponse] = []
-        self.error: grpc.RpcError | None = None
-        self._thread = threading.Thread(target=self._read, daemon=True)
-        self._thread.start()
-
-    def send(self, request: rpc_pb2.WatchRequest) -> None:
-        self._requests.put(request)
-
-    def _read(self) -> None:
-        try:
-            for answer in self.call:
-                self.answers.append(answer)
-        except grpc.RpcError as error:
-            self.error = error
-
-    @property
-    def values(self) -> list[bytes]:
-        return [event.kv.value for answer in list(self.answers) for event in answer.events]
-
-    def close(self) -> None:
-        self._requests.put(None)
-        self.call.cancel()
-        self._thread.join(CALL_TIMEOUT_S)
-
-
-def created(key: bytes, **fields: Any) -> rpc_pb2.WatchRequest:
-    return rpc_pb2.WatchRequest(create_request=rpc_pb2.WatchCreateRequest(key=key, **fields))
-
-
-def put(stubs: Stubs, key: bytes, value: bytes, metadata: Any = ()) -> int:
-    answer = stubs.kv.Put(rpc_pb2.PutRequest(key=key, value=value), timeout=CALL_TIMEOUT_S, metadata=metadata)
-    return int(answer.header.revision)
-
-
-def serializable(stubs: Stubs, key: bytes, metadata: Any = ()) -> list[bytes]:
-    request = rpc_pb2.RangeRequest(key=key, serializable=True)
-    return [pair.value for pair in stubs.kv.Range(request, timeout=CALL_TIMEOUT_S, metadata=metadata).kvs]
-
-
-@contextmanager
-def watching(stubs: Stubs, *requests: rpc_pb2.WatchRequest, metadata: Any = ()) -> Iterator[Watching]:
-    watch = Watching(stubs, *requests, metadata=metadata)
-    try:
-        yield watch
-    finally:
-        watch.close()
 
 
 def test_watchers_are_combined_at_the_member(tmp_path: Path, etcd: Server) -> None:
@@ -239,7 +182,7 @@ def test_cached_reads_respect_permissions(tmp_path: Path, make_server: MakeServe
             wait_for(lambda: bool(allowed.answers and beyond.answers and nobody.answers), 10.0, "all are answered")
             assert (allowed.answers[0].created, allowed.answers[0].canceled) == (True, False)
             assert [(each.watch_id, each.created, each.canceled) for each in nobody.answers] == [(-1, True, True)]
-            assert "user name is empty" in nobody.answers[0].cancel_reason
+            assert "permission denied" in nobody.answers[0].cancel_reason, "the words of this member"
             assert "permission denied" in beyond.answers[0].cancel_reason
 
 

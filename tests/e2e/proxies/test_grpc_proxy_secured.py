@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import http.client
+import http
 import re
 import sys
 from contextlib import ExitStack
@@ -13,6 +13,7 @@ import pytest
 from tests.e2e.clusters.with_dns import WITH_DNS
 from tests.e2e.grpc_proxies import GrpcProxy
 from tests.e2e.harness import Program, actcd, wait_for
+from tests.e2e.proxies.calls import page
 from tests.e2e.security.tls_site import Site, wait_until_up
 from tests.support.dns_server import serving
 
@@ -22,17 +23,6 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.e2e
 
 DOMAIN = "example.org"
-
-
-def page(port: int, path: str) -> tuple[int, bytes]:
-    """Status and body of a page without TLS."""
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10.0)
-    try:
-        connection.request("GET", path)
-        answer = connection.getresponse()
-        return answer.status, answer.read()
-    finally:
-        connection.close()
 
 
 def test_a_proxy_works_with_tls_on_both_sides(tmp_path: Path) -> None:
