@@ -21,6 +21,7 @@ from typing import NamedTuple
 from tests.sim import catch_up, cluster, mutants
 from tests.sim.archive.simulation import Simulation
 from tests.sim.overload import run as overload
+from tests.sim.proxy import run as proxy
 from tests.sim.schedule import Trace
 from tests.sim.seats import nemesis
 from tests.sim.service import plants
@@ -76,6 +77,11 @@ def run_archive(seed, lines_max, _plant):
     return Outcome("", f"{simulation.now_s:.0f} virtual seconds", [])
 
 
+def run_proxy(seed, lines_max, _plant):
+    """This simulation prints its events itself, and fails by assertions."""
+    return Outcome("", f"{proxy.run(seed) if lines_max else proxy.run(seed, print)} events", [])
+
+
 SIMULATIONS = {
     "cluster": run_cluster,
     "service": run_service,
@@ -83,6 +89,7 @@ SIMULATIONS = {
     "overload": run_overload,
     "catch-up": run_catch_up,
     "archive": run_archive,
+    "proxy": run_proxy,
 }
 PLANTS = {"cluster": mutants.PLANTS, "service": plants.PLANTS}
 

@@ -1,0 +1,1 @@
+"""The watches of the gRPC proxy, between models of members and clients."""
