@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from actcd.net.rpc import HttpRequest, HttpResponder, StreamHandler, StreamMethod
     from actcd.net.rpc_counters import MethodCounters
-    from actcd.services.server import EtcdServer
+    from actcd.services.gateway.host import GatewayHost
 
 LARGE_BYTES: Final = 64 * 1024
 """Responses of at least this size are encoded by a worker: JSON takes some 20 ns a byte, and more with small keys."""
@@ -79,7 +79,7 @@ class GatewayContext:
 
     def __init__(
         self,
-        node: EtcdServer,
+        host: GatewayHost,
         method: str,
         metadata: Mapping[str, Sequence[str]],
         request: HttpRequest,
@@ -95,7 +95,7 @@ class GatewayContext:
         self.deadline_s: float | None = None
         self._cancel_deadline: Callable[[], None] = _nothing
         if timeout_s:
-            self.deadline_s, self._cancel_deadline = node.call_later(timeout_s, self.expired)
+            self.deadline_s, self._cancel_deadline = host.call_later(timeout_s, self.expired)
 
     def expired(self) -> None:
         raise NotImplementedError
@@ -111,7 +111,7 @@ class GatewayCall(GatewayContext):
 
     def __init__(
         self,
-        node: EtcdServer,
+        host: GatewayHost,
         method: str,
         metadata: Mapping[str, Sequence[str]],
         request: HttpRequest,
@@ -122,10 +122,10 @@ class GatewayCall(GatewayContext):
     ) -> None:
         self._ended = False
         self._on_cancelled: Callable[[], None] = _nothing
-        self._node = node
+        self._host = host
         self._responder = responder
         self._answer = answer
-        super().__init__(node, method, metadata, request, timeout_s, tally)
+        super().__init__(host, method, metadata, request, timeout_s, tally)
         responder.follow(_nothing, self._client_left, allows_eof=True)
 
     @property
@@ -140,7 +140,7 @@ class GatewayCall(GatewayContext):
         if len(message) < LARGE_BYTES:
             self._responder.reply(200, FORWARDED, as_json(self._answer, message))
         else:
-            self._node.reads.run_in_worker(
+            self._host.encode(
                 HttpReply(self._responder, FORWARDED), lambda: as_json(self._answer, message), len(message)
             )
 
@@ -198,7 +198,7 @@ class GatewayStream(GatewayContext):
 
     def __init__(
         self,
-        node: EtcdServer,
+        host: GatewayHost,
         method: str,
         metadata: Mapping[str, Sequence[str]],
         request: HttpRequest,
@@ -221,7 +221,7 @@ class GatewayStream(GatewayContext):
         self._ended: Status | None = None
         self.on_delivered: Callable[[], None] = _nothing
         """Called when all received messages of a live stream are delivered."""
-        super().__init__(node, method, metadata, request, timeout_s, tally)
+        super().__init__(host, method, metadata, request, timeout_s, tally)
 
     def open(self, method: StreamMethod, messages: Sequence[bytes], *, live: bool = False) -> None:
         """Deliver *messages* to the handler that *method* opens, followed by the end of the client's half.

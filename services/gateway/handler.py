@@ -19,7 +19,6 @@ from actcd.net.http1.websocket import wants_websocket
 from actcd.net.rpc import Code, RejectedCall, Status, message_too_large
 from actcd.proto.descriptor_pool import find
 from actcd.proto.rpc_pb2 import TxnRequest
-from actcd.services.costly import CostlyWork
 from actcd.services.gateway.calls import DEADLINE, GatewayCall, GatewayStream, refuse
 from actcd.services.gateway.json_codec import fill
 from actcd.services.gateway.json_values import JsonFault, values
@@ -35,8 +34,8 @@ if TYPE_CHECKING:
 
     from actcd.net.rpc import HttpRequest, HttpResponder, Routes
     from actcd.net.rpc_counters import MethodCounters
+    from actcd.services.gateway.host import GatewayHost
     from actcd.services.gateway.open_request import Outcome
-    from actcd.services.server import EtcdServer
 
 PREFIX: Final = "/v3/"
 OLD_PREFIXES: Final = ("/v3beta/", "/v3alpha/")
@@ -170,8 +169,8 @@ class _Route:
 class Gateway:
     """Serves the requests below /v3/ on one client listener."""
 
-    def __init__(self, node: EtcdServer, routes: Routes, message_bytes_max: int) -> None:
-        self._node = node
+    def __init__(self, host: GatewayHost, routes: Routes, message_bytes_max: int) -> None:
+        self._host = host
         self._message_bytes_max = message_bytes_max
         self._unary = routes.unary
         self._streams = routes.streams
@@ -235,7 +234,7 @@ class Gateway:
         responder: HttpResponder,
     ) -> GatewayStream:
         return GatewayStream(
-            self._node,
+            self._host,
             route.method,
             metadata,
             request,
@@ -259,13 +258,13 @@ class Gateway:
 
         If no worker parses it, *fail* is called, which by default rejects the request.
         """
-        parse = partial(outcome, route, text, self._node.limits.txn_ops_max)
+        parse = partial(outcome, route, text, self._host.txn_ops_max)
         if len(text) <= INLINE_BYTES_MAX:
             then(parse())
             return
         waiter = CheckRead(responder, fail or partial(self.refuse, route, request, responder))
         caller = RejectedCall(route.method, metadata_in(request.headers), request.peer)
-        CostlyWork(self._node, waiter, parse, then).begin(caller)
+        self._host.parse(caller, waiter, parse, then)
 
     def _call(self, route: _Route, request: HttpRequest, responder: HttpResponder) -> None:
         timeout_s = timeout_in(request.headers)
@@ -283,7 +282,7 @@ class Gateway:
         metadata, tally = metadata_in(request.headers), self._tallies.find(route.method)
         stream = self._stream(route, metadata, request, timeout_s, tally, responder)
         decode = partial(self.decode, route, request, responder)
-        messages = OpenRequest(request.open_body, stream, responder, decode, self._node.call_later)
+        messages = OpenRequest(request.open_body, stream, responder, decode, self._host.call_later)
         stream.on_delivered = messages.go_on
         stream.open(self._streams[route.method], (), live=True)
 
@@ -302,7 +301,7 @@ class Gateway:
             if len(messages[0]) > self._message_bytes_max:
                 self.refuse(route, request, responder, message_too_large(len(messages[0]), self._message_bytes_max))
                 return
-            call = GatewayCall(self._node, route.method, metadata, request, timeout_s, tally, responder, route.answer)
+            call = GatewayCall(self._host, route.method, metadata, request, timeout_s, tally, responder, route.answer)
             tally.received_bytes += len(messages[0])
             unary(call, messages[0])
         else:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from actcd.net.http1.websocket import wants_websocket
 from actcd.services.extension_routes import NO_ADDITIONS, ExtensionRoutes
 from actcd.services.gateway.handler import OLD_PREFIXES, PREFIX, Gateway
+from actcd.services.gateway.host import MemberHost
 from actcd.services.http.access_control import (
     PLAIN,
     HeaderResponder,
@@ -24,7 +25,7 @@ from actcd.services.http.status import StatusHandler
 
 if TYPE_CHECKING:
     from actcd.core.metrics import Sample
-    from actcd.net.rpc import HttpRequest, HttpResponder, Routes
+    from actcd.net.rpc import HttpHandler, HttpRequest, HttpResponder, Routes
     from actcd.services.server import EtcdServer
 
 CERTIFICATE_IGNORED = (
@@ -47,7 +48,8 @@ class ClientHttp:
 
     def set_routes(self, routes: Routes, additions: ExtensionRoutes) -> None:
         self._additions = additions
-        self._gateway = Gateway(self._node, routes, self._options.message_bytes_max) if self._options.gateway else None
+        host = MemberHost(self._node)
+        self._gateway = Gateway(host, routes, self._options.message_bytes_max) if self._options.gateway else None
 
     def samples(self) -> list[Sample]:
         """Return the metrics of the health and metrics pages."""
@@ -69,40 +71,56 @@ class ClientHttp:
         if serves is ListenerRole.GRPC:
             responder.reply(404, PLAIN, b"404 page not found\n")
             return
-        path = request.path
-        for prefix in OLD_PREFIXES:
-            if path.startswith(prefix):
-                path = PREFIX + path.removeprefix(prefix)
-        options = self._options
-        if not request.secure:
-            host = host_in(request)
-            if options.hosts and "*" not in options.hosts and host not in options.hosts:
-                responder.reply(421, PLAIN, unknown_host(host))
-                return
-        elif self._gateway is not None and path.startswith(PREFIX) and self._relies_on_certificate(request):
-            responder.reply(400, PLAIN, CERTIFICATE_IGNORED)
-            return
-        origin = request.headers.get("origin", "")
-        if origin and not cors_headers(options, origin) and wants_websocket(request.headers):
-            # Browsers send no preflight request for a WebSocket, so foreign origins must be rejected here.
-            responder.reply(403, PLAIN, b"Forbidden\n")
-            return
-        added = cors_headers(options, origin)
-        if added:
-            responder = HeaderResponder(responder, added)
-        clean = path if request.method == "CONNECT" else clean_path(path)
-        if request.method == "OPTIONS":
-            responder.reply(200, (), b"")
-        elif self._gateway is not None and clean + "/" == PREFIX:
-            redirect(PREFIX, request, responder)
-        elif clean != path:
-            redirect(clean, request, responder)
-        elif self._gateway is not None and path.startswith(PREFIX):
-            self._gateway.handle(path, request, responder)
-        else:
-            page = self._additions.page(self._node, request.path, is_local=options.is_local)
-            (page or self._pages.handle)(request, responder)
+        relies = self._relies_on_certificate(request)
+        route(self._options, self._gateway, self._page, request, responder, relies_on_certificate=relies)
+
+    def _page(self, request: HttpRequest, responder: HttpResponder) -> None:
+        page = self._additions.page(self._node, request.path, is_local=self._options.is_local)
+        (page or self._pages.handle)(request, responder)
 
     def _relies_on_certificate(self, request: HttpRequest) -> bool:
         """Whether the client relies on its certificate for authentication, which the gateway ignores."""
         return self._options.client_cert_auth and self._node.auth.enabled and bool(request.common_name)
+
+
+def route(
+    options: HttpOptions,
+    gateway: Gateway | None,
+    pages: HttpHandler,
+    request: HttpRequest,
+    responder: HttpResponder,
+    *,
+    relies_on_certificate: bool = False,
+) -> None:
+    """Apply the access rules, and pass the request to the *gateway* or the *pages*."""
+    path = request.path
+    for prefix in OLD_PREFIXES:
+        if path.startswith(prefix):
+            path = PREFIX + path.removeprefix(prefix)
+    if not request.secure:
+        host = host_in(request)
+        if options.hosts and "*" not in options.hosts and host not in options.hosts:
+            responder.reply(421, PLAIN, unknown_host(host))
+            return
+    elif gateway is not None and path.startswith(PREFIX) and relies_on_certificate:
+        responder.reply(400, PLAIN, CERTIFICATE_IGNORED)
+        return
+    origin = request.headers.get("origin", "")
+    if origin and not cors_headers(options, origin) and wants_websocket(request.headers):
+        # Browsers send no preflight request for a WebSocket, so foreign origins must be rejected here.
+        responder.reply(403, PLAIN, b"Forbidden\n")
+        return
+    added = cors_headers(options, origin)
+    if added:
+        responder = HeaderResponder(responder, added)
+    clean = path if request.method == "CONNECT" else clean_path(path)
+    if request.method == "OPTIONS":
+        responder.reply(200, (), b"")
+    elif gateway is not None and clean + "/" == PREFIX:
+        redirect(PREFIX, request, responder)
+    elif clean != path:
+        redirect(clean, request, responder)
+    elif gateway is not None and path.startswith(PREFIX):
+        gateway.handle(path, request, responder)
+    else:
+        pages(request, responder)
