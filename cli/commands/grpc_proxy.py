@@ -190,8 +190,6 @@ def assemble(
         connect=connector(plan.upstream),
         logger=logger.bind(actor="upstream"),
     )
-    watches = actors.spawn(WatchProxyActor, upstream=upstream, namespace=namespace)
-    leases = actors.spawn(LeaseProxyActor, upstream=upstream)
     worker = actors.worker()
     metrics = actors.spawn(MetricsActor, own=partial(process_numbers, host), clock=clock)
     endpoints = list(plan.upstream.endpoints)
@@ -227,8 +225,8 @@ def assemble(
             namespace=namespace,
             endpoints=endpoints,
             upstream=upstream,
-            watches=watches,
-            leases=leases,
+            watches=actors.spawn(WatchProxyActor, upstream=upstream, namespace=namespace),
+            leases=actors.spawn(LeaseProxyActor, upstream=upstream),
             worker=worker,
             metrics=metrics,
             fetch_metrics=partial(fetch_page, endpoints, "/metrics", plan.fetching, plan.upstream.proxies),
