@@ -36,7 +36,8 @@ def validate(config: Config, explicit: Collection[str], unreadable: Collection[s
     for involved, rule in _RULES:
         if involved.isdisjoint(unreadable):
             yield from rule(config)
-    if "listen-client-urls" in explicit and "advertise-client-urls" not in {*explicit, *unreadable}:
+    is_member = config.own.proxy == "off"
+    if is_member and "listen-client-urls" in explicit and "advertise-client-urls" not in {*explicit, *unreadable}:
         text = "--advertise-client-urls is required when --listen-client-urls is set explicitly"
         yield Fault("--advertise-client-urls", None, text)
 

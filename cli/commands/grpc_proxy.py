@@ -6,7 +6,6 @@ It also runs members with the old setting ``proxy: on``.
 from __future__ import annotations
 
 import os
-import random
 import socket
 import sys
 import traceback
@@ -192,8 +191,6 @@ def assemble(
     )
     worker = actors.worker()
     metrics = actors.spawn(MetricsActor, own=partial(process_numbers, host), clock=clock)
-    endpoints = list(plan.upstream.endpoints)
-    random.SystemRandom().shuffle(endpoints)
 
     def report_ready() -> None:
         host_name, port = plan.sockets[0].getsockname()[:2]
@@ -221,15 +218,16 @@ def assemble(
                 settings,
                 ordered=settings.ordered and not for_pages,
                 leasing_prefix=b"" if for_pages else settings.leasing_prefix,
+                http=None if for_pages else settings.http,
             ),
             namespace=namespace,
-            endpoints=endpoints,
+            endpoints=plan.upstream.endpoints,
             upstream=upstream,
             watches=actors.spawn(WatchProxyActor, upstream=upstream, namespace=namespace),
             leases=actors.spawn(LeaseProxyActor, upstream=upstream),
             worker=worker,
             metrics=metrics,
-            fetch_metrics=partial(fetch_page, endpoints, "/metrics", plan.fetching, plan.upstream.proxies),
+            fetch_page=partial(fetch_page, tls=plan.fetching, proxies=plan.upstream.proxies),
             make_engine=make_engine,
             clock=clock,
             opened=(lambda: None) if for_pages else report_ready,

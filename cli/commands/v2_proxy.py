@@ -1,7 +1,8 @@
 """Runs a gRPC proxy for a member's configuration with the old setting ``proxy: on`` or ``proxy: readonly``.
 
-Like etcd's v2 proxy, it asks the peers in initial-cluster for the client URLs, and listens on listen-client-urls.  The
-TLS settings for peers apply to connections to the members, and those for clients to its own listeners.
+Like etcd's v2 proxy, it asks the peers in initial-cluster, in DNS or at a discovery service for the client URLs,
+listens on listen-client-urls, and also serves JSON.  The TLS settings for peers apply to connections to the members,
+and those for clients to its own listeners.
 """
 
 from __future__ import annotations
@@ -14,8 +15,10 @@ from typing import TYPE_CHECKING
 from actcd.cli.commands.grpc_proxy import RECEIVE_BYTES_MAX, ProxyPlan, ProxyStartError, run_plan
 from actcd.config.tls import peers_side
 from actcd.core.secret import without_secrets
+from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError, find_peers
 from actcd.daemon.bootstrap.existing_cluster import fetch_remote_cluster
-from actcd.daemon.listeners.engines import client_limits
+from actcd.daemon.discovery.cancellation import Cancelled, StopToken
+from actcd.daemon.listeners.engines import client_limits, http_options
 from actcd.daemon.listeners.peer_dialer import proxies_of
 from actcd.daemon.listeners.sockets import ListenError, listen
 from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
@@ -25,6 +28,7 @@ from actcd.net.tls.context import ReloadingValue
 from actcd.proxy.grpcproxy.settings import ProxyOptions, Upstream
 from actcd.proxy.grpcproxy.upstream.actor import address_of
 from actcd.proxy.grpcproxy.upstream.credentials import upstream_tls
+from actcd.services.http.access_control import ListenerRole
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -58,13 +62,18 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
     Return None if *stopped* returns true before a peer responds.  Raises ProxyStartError.
     """
     transport = load_member_tls(config, logger)
-    peers = [str(url) for member in config.clustering.initial_cluster for url in member.peer_urls]
     try:
         proxies = proxies_of(config)
     except ValueError as error:
         raise ProxyStartError(str(error)) from error
     is_logged = False
     while True:
+        try:
+            peers = find_peers(config, StopToken(stopped))
+        except Cancelled:
+            return None
+        except ClusterDiscoveryError as error:
+            raise ProxyStartError(str(error)) from error
         found = fetch_remote_cluster(peers, transport.dialling, proxies=proxies)
         urls = [] if found is None else [url for member in found.members for url in member.client_urls]
         if urls:
@@ -94,7 +103,9 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
             endpoints=tuple(address_of(url) for url in urls), tls=tls, sync_interval_s=SYNC_S, proxies=proxies
         ),
         front=ProxyOptions(
-            profiles=PROFILES if config.metrics.enable_pprof else {}, read_only=config.own.proxy == "readonly"
+            profiles=PROFILES if config.metrics.enable_pprof else {},
+            read_only=config.own.proxy == "readonly",
+            http=http_options(config, ListenerRole.ALL, logger),
         ),
         limits=client_limits(config)._replace(receive_message_bytes_max=RECEIVE_BYTES_MAX),
         sockets=sockets,

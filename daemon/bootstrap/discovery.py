@@ -6,6 +6,7 @@ actor starts.
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 from actcd.core.membership.member import Member
@@ -82,6 +83,31 @@ def discover_by_token(config: Config, cancellation: CancellationToken, logger: s
     if config.member.name not in {member.name for member in cluster}:
         raise ClusterDiscoveryError(f"the discovery service no longer lists this member. {NEW_TOKEN}")
     return config._replace(clustering=clustering._replace(initial_cluster=cluster, initial_cluster_token=token))
+
+
+def find_peers(config: Config, cancellation: CancellationToken) -> list[str]:
+    """Return the peer URLs that are known now, for a proxy, which does not register.
+
+    Raises ClusterDiscoveryError and Cancelled.
+    """
+    from actcd.daemon.discovery.registry import DiscoveryFailed, Unavailable, initial_cluster, is_meant
+    from actcd.daemon.discovery.srv import peers_in_dns
+    from actcd.net.dns_srv import lookup_srv
+
+    clustering = config.clustering
+    if clustering.discovery_srv:
+        return peers_in_dns(clustering.discovery_srv, clustering.discovery_srv_name, lookup_srv)
+    members = clustering.initial_cluster
+    if discovers(clustering):
+        try:
+            with closing(_registry(clustering, cancellation, proxies_of(config))[0]) as registry:
+                found = filter(is_meant, registry.members().members)
+                members = tuple(member for each in found for member in initial_cluster([each], 1))
+        except Unavailable:
+            return []
+        except (DiscoveryFailed, ValueError) as error:
+            raise ClusterDiscoveryError(str(error)) from error
+    return [str(url) for member in members for url in member.peer_urls]
 
 
 NEW_TOKEN = "Do not reuse discovery token; generate a new one to bootstrap a cluster"  # noqa: S105 - advice

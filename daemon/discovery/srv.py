@@ -6,6 +6,7 @@ later.  Behaviour and texts: etcd's ``discovery-srv``.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -64,6 +65,15 @@ def cluster_in_dns(
     if not found:
         raise SrvDiscoveryError(f"{SETTING_UP}: {'; '.join(failures)}")
     return _cluster(found, own.name)
+
+
+def peers_in_dns(domain: str, suffix: str, lookup: Lookup) -> list[str]:
+    """Return the peer URLs of *domain*; none if it has no records."""
+    urls: list[str] = []
+    for scheme in ("https", "http"):
+        with suppress(LookupFailed):
+            urls += [f"{scheme}://{srv.address}" for srv in lookup(service_of(SERVICE, suffix, scheme), domain)]
+    return urls
 
 
 def _members(

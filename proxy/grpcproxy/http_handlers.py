@@ -18,15 +18,15 @@ from actcd.proto.rpc_pb2 import RangeRequest, WatchCreateRequest, WatchRequest
 from actcd.services.http.debug import INDEX, PREFIX, seconds_in
 from actcd.services.http.exposition import CONTENT_TYPE, exposition
 from actcd.services.http.health import TEXT
-from actcd.services.http.status import NO_SNIFF, PLAIN, reply_health
+from actcd.services.http.status import JSON, NO_SNIFF, PLAIN, reply_health
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Sequence
 
     from actcd.core.metrics import Sample
     from actcd.net.rpc import HttpRequest, HttpResponder
     from actcd.net.tls.context import ClientTls
-    from actcd.services.http.access_control import Profile
+    from actcd.proxy.grpcproxy.settings import ProxyOptions
 
 PROBED_KEY: Final = b"a"
 HEALTH_TIMEOUT_S: Final = 1.0
@@ -47,33 +47,32 @@ class Probes(Protocol):
     def gather(self, then: Callable[[Sequence[Sample]], None]) -> None:
         """Collect the metrics of all actors."""
 
+    @property
+    def jobs_count(self) -> int:
+        """Number of unfinished jobs."""
+
+    def fetch(self, path: str, then: Callable[[object], None]) -> None:
+        """Fetch a page from the members.  *then* gets None if none of them has returned it."""
+
     def run_in_worker(self, job: Callable[[], object], then: Callable[[object], None]) -> None:
         """Run *job* on a worker thread."""
-
-
-class Fetch(Protocol):
-    """Fetches a page from the members."""
-
-    def __call__(self) -> bytes | None:
-        """Return the page; None if no member has returned it."""
 
 
 class ProxyPages:
     """Routes requests to the pages.  Belongs to ProxyServerActor, which sends their requests to the members."""
 
-    def __init__(
-        self, probes: Probes, fetch_metrics: Fetch, profiles: Mapping[str, Profile], *, advertised: bool
-    ) -> None:
+    def __init__(self, probes: Probes, settings: ProxyOptions) -> None:
         self._probes = probes
-        self._fetch_metrics = fetch_metrics
-        self._profiles = profiles
-        self._advertised = advertised
+        self._profiles = settings.profiles
+        self._advertised = bool(settings.advertise_client_url)
         self._pages: dict[str, Callable[[HttpRequest, HttpResponder], None]] = {
             "/health": self._health,
             "/proxy/health": self._proxy_health,
-            "/metrics": self._metrics,
+            "/metrics": partial(self._forward, PROM_TEXT),
             "/proxy/metrics": self._proxy_metrics,
         }
+        if settings.http is not None:
+            self._pages["/version"] = partial(self._forward, JSON)
 
     def handle(self, request: HttpRequest, responder: HttpResponder) -> None:
         """Answer one request (an HttpHandler)."""
@@ -118,14 +117,14 @@ class ProxyPages:
 
         self._probe(with_range)
 
-    def _metrics(self, _request: HttpRequest, responder: HttpResponder) -> None:
+    def _forward(self, content_type: tuple[str, str], request: HttpRequest, responder: HttpResponder) -> None:
         def end(page: object) -> None:
             if isinstance(page, bytes):
-                responder.reply(200, [PROM_TEXT], page)
+                responder.reply(200, [content_type], page)
             else:
                 responder.reply(500, [PLAIN, NO_SNIFF], b"Internal server error\n")
 
-        self._probes.run_in_worker(self._fetch_metrics, end)
+        self._probes.fetch(request.path, end)
 
     def _proxy_metrics(self, _request: HttpRequest, responder: HttpResponder) -> None:
         def write(samples: Sequence[Sample]) -> None:

@@ -30,6 +30,7 @@ from actcd.proxy.grpcproxy.cache import RangeCache
 from actcd.proxy.grpcproxy.errors import ABANDONED, READ_ONLY, STOPPED
 from actcd.proxy.grpcproxy.forwarder import UpstreamCalls
 from actcd.proxy.grpcproxy.http_handlers import Probes, ProxyPages
+from actcd.proxy.grpcproxy.json_gateway import ProxyHost
 from actcd.proxy.grpcproxy.kv import KvProxy, finish
 from actcd.proxy.grpcproxy.leasing.kv import LeasingKv
 from actcd.proxy.grpcproxy.messages import (
@@ -41,6 +42,7 @@ from actcd.proxy.grpcproxy.messages import (
     Frames,
     FrontMessage,
     Group,
+    ListEndpoints,
     MessageReceived,
     ProxyMembersUpdate,
     StreamEnded,
@@ -50,6 +52,8 @@ from actcd.proxy.grpcproxy.metadata import InvalidMetadataError, group_of, metad
 from actcd.proxy.grpcproxy.methods import KEEP_ALIVE, MEMBER_LIST, RANGE, READS, STREAMS, UNARY, WATCH
 from actcd.proxy.grpcproxy.streams import ASKED_MAX, OwnStream, Registered, SharedStream
 from actcd.services.decode import decode
+from actcd.services.gateway.handler import Gateway
+from actcd.services.http.client import route
 from actcd.services.interceptors.auth import CallWrapper
 from actcd.services.interceptors.grpc_metrics import GO_CODES
 from actcd.services.interceptors.grpc_metrics import samples as grpc_samples
@@ -64,7 +68,6 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.clock import Clock
     from actcd.net.rpc import Call, Engine, HttpHandler, Stream, StreamHandler, StreamMethod, UnaryMethod
-    from actcd.proxy.grpcproxy.http_handlers import Fetch
     from actcd.proxy.grpcproxy.messages import LeasesMessage, UpstreamMessage, WatchesMessage
     from actcd.proxy.grpcproxy.namespace import Namespace
     from actcd.proxy.grpcproxy.settings import ProxyOptions
@@ -123,7 +126,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         leases: Address[LeasesMessage],
         worker: Address[Work],
         metrics: Address[GatherMessage],
-        fetch_metrics: Fetch,
+        fetch_page: Callable[[Sequence[str], str], bytes | None],
         make_engine: Callable[[Routes, HttpHandler], Engine],
         clock: Clock,
         opened: Callable[[], None],
@@ -137,7 +140,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         self._leases = leases
         self._worker = worker
         self._metrics = metrics
-        self._fetch_metrics = fetch_metrics
+        self._fetch_page = fetch_page
         self._make_engine = make_engine
         self._clock = clock
         self._opened = opened
@@ -165,9 +168,11 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
     def setup(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._routes = self._make_routes()
-        settings = self._settings
-        pages = ProxyPages(self, self._fetch_metrics, settings.profiles, advertised=bool(settings.advertise_client_url))
-        self._engine = self._make_engine(self._routes, pages.handle)
+        http: HttpHandler = ProxyPages(self, self._settings).handle
+        if (options := self._settings.http) is not None:
+            gateway = Gateway(ProxyHost(self), self._routes, options.message_bytes_max) if options.gateway else None
+            http = partial(route, options, gateway, http)
+        self._engine = self._make_engine(self._routes, http)
 
     @override
     def handle(self, message: FrontMessage) -> None:
@@ -350,6 +355,20 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         token = next(self._id_counter)
         self._jobs[token] = supervision.bound(lambda samples: then(cast("Sequence[Sample]", samples)))
         self._metrics.tell(Gather(token, self.actor_ref))
+
+    @override
+    def fetch(self, path: str, then: Callable[[object], None]) -> None:
+        def fetch_from(endpoints: object) -> None:
+            self.run_in_worker(partial(self._fetch_page, cast("Sequence[str]", endpoints), path), then)
+
+        token = next(self._id_counter)
+        self._jobs[token] = supervision.bound(fetch_from)
+        self._upstream.tell(ListEndpoints(token, self.actor_ref))
+
+    @property
+    @override
+    def jobs_count(self) -> int:
+        return len(self._jobs)
 
     @override
     def run_in_worker(self, job: Callable[[], object], then: Callable[[object], None]) -> None:

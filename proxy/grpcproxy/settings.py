@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from actcd.net.tls.context import ReloadingValue
-    from actcd.services.http.access_control import Profile
+    from actcd.services.http.access_control import HttpOptions, Profile
 
 INT32_MAX: Final = 0x7FFFFFFF
 
@@ -36,7 +36,7 @@ class Upstream:
     sync_interval_s: float = 0.0
     """Interval at which the addresses are updated from the member list; 0: never."""
     keepalive_time_s: float = 0.0
-    """0: never ping."""
+    """0: ping as the Python client does."""
     keepalive_timeout_s: float = 20.0
     keepalive_when_idle: bool = False
     send_bytes_max: int = 1_572_864
@@ -61,5 +61,7 @@ class ProxyOptions:
     log_calls: bool = False
     read_only: bool = False
     """Whether calls that change the cluster are rejected."""
+    http: HttpOptions | None = None
+    """With these options, it also serves /version and the JSON gateway, as ``proxy: on`` does."""
     host_name: str = ""
     """Name of this machine, as other proxies show it."""

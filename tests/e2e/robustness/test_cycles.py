@@ -122,6 +122,23 @@ def test_the_proxy(flag, stack, tmp_path):
 
 
 @pytest.mark.extended
+def test_json_clients_of_the_proxy(stack, tmp_path):
+    server = stack.enter_context(running(Server(actcd(), tmp_path)))
+    traffic.prepare(Target(server.client_port))
+    proxy = Server(actcd(), tmp_path / "proxy", {"proxy": "on", "initial-cluster": server.config()["initial-cluster"]})
+    probe = add_probe(stack, proxy)
+    target = Target(stack.enter_context(running(proxy)).client_port)
+
+    def drive():
+        for call in ROUTES:
+            for end in () if call.protocol is traffic.grpc else ENDS:
+                call.make(target, end)
+        wait_until_idle(target, GrpcProxy.metrics_path)
+
+    assert_no_garbage([probe], drive)
+
+
+@pytest.mark.extended
 @pytest.mark.parametrize("command", ["grpc-proxy", "gateway"])
 def test_proxies_with_a_dead_and_a_broken_endpoint(command, stack, tmp_path):
     server, dead = stack.enter_context(running(Server(actcd(), tmp_path))), stack.enter_context(reserve_port())

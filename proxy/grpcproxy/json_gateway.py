@@ -1,0 +1,62 @@
+"""The JSON gateway of ``proxy: on``.
+
+It is that of a member, and calls the proxy's gRPC methods, so JSON clients get the same failover and the same rules.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from actcd.core.errors import TooManyRequests
+from actcd.net import supervision
+from actcd.override import override
+from actcd.services.errors import status_of
+from actcd.services.gateway.host import GatewayHost
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from actcd.net.rpc import Context
+    from actcd.proxy.grpcproxy.http_handlers import Probes
+    from actcd.services.server import ReadWaiter, ReplyTarget
+
+T = TypeVar("T")
+
+JOBS_MAX: Final = 1000
+"""Jobs that may wait for the worker, as in a member."""
+
+
+class ProxyHost(GatewayHost):
+    """Belongs to ProxyServerActor."""
+
+    def __init__(self, actor: Probes) -> None:
+        self._actor = actor
+
+    @property
+    @override
+    def txn_ops_max(self) -> int:
+        return sys.maxsize  # only the members know their limit
+
+    @override
+    def call_later(self, timeout_s: float, then: Callable[[], None]) -> tuple[float, Callable[[], None]]:
+        timer = asyncio.get_running_loop().call_later(timeout_s, supervision.bound(then))
+        return timer.when(), timer.cancel
+
+    @override
+    def parse(self, caller: Context, waiter: ReadWaiter, job: Callable[[], T], then: Callable[[T], None]) -> None:
+        self._run(waiter, job, then)
+
+    @override
+    def encode(self, target: ReplyTarget, job: Callable[[], bytes], size_bytes: int) -> None:
+        self._run(target, job, target.reply)
+
+    def _run(self, waiter: ReadWaiter | ReplyTarget, job: Callable[[], object], then: Callable[[Any], None]) -> None:
+        """Run *job* and then *then*, unless the client has left."""
+        if self._actor.jobs_count >= JOBS_MAX:
+            waiter.fail(status_of(TooManyRequests()))
+        else:
+            self._actor.run_in_worker(
+                lambda: waiter.done or job(), lambda result: None if waiter.done else then(result)
+            )

@@ -1,0 +1,72 @@
+"""The settings `proxy: on` and `proxy: readonly`, with the flags and the JSON clients of etcd 3.5."""
+
+import json
+import sys
+from base64 import b64encode
+from contextlib import closing, contextmanager
+from http.client import HTTPConnection
+
+import pytest
+
+from actcd import Client
+from tests.e2e.clusters.with_dns import WITH_DNS
+from tests.e2e.harness import Program, Server, actcd, initial_cluster, running
+from tests.support.dns_server import serving
+
+pytestmark = pytest.mark.e2e
+
+KEY = b64encode(b"proxy on").decode()
+
+
+class OldProxy(Server):
+    def arguments(self):
+        flags = {"proxy": "on", "listen-client-urls": f"http://{self.endpoint}", **self.settings}
+        return [f"--{name}={value}" for name, value in flags.items()]
+
+    @contextmanager
+    def posting(self, path, body, **headers):
+        with closing(HTTPConnection(self.endpoint, timeout=30)) as connection:
+            connection.request("POST", f"/v3/{path}", json.dumps(body), headers)
+            with connection.getresponse() as response:
+                yield response
+
+    def post(self, path, body, **headers):
+        with self.posting(path, body, **headers) as response:
+            return response.status, response.read()
+
+
+def test_json_requests_and_the_version_are_forwarded(tmp_path, server):
+    value = b64encode(bytes(100_000)).decode()  # large enough for a worker
+    with (
+        running(OldProxy(actcd(), tmp_path / "proxy", {"initial-cluster": initial_cluster([server])})) as proxy,
+        proxy.posting("watch", {"create_request": {"key": KEY}}) as watch,
+    ):
+        assert json.loads(watch.readline())["result"]["created"]
+        assert proxy.post("kv/put", {"key": KEY, "value": value}, **{"Grpc-Timeout": "30S"})[0] == 200
+        assert json.loads(proxy.post("kv/range", {"key": KEY})[1])["kvs"][0]["value"] == value
+        assert json.loads(watch.readline())["result"]["events"][0]["kv"]["value"] == value
+        lease = json.loads(proxy.post("lease/grant", {"TTL": 60})[1])["ID"]
+        assert json.loads(proxy.post("lease/keepalive", {"ID": lease})[1])["result"]["TTL"] == "60"
+        assert proxy.versions()["etcdserver"] == server.versions()["etcdserver"]
+
+
+def test_a_readonly_proxy_finds_its_peers_in_dns_and_applies_its_rules_to_json(tmp_path, server):
+    records = {"_etcd-server._tcp.example.org": [f"0 0 {server.peer_port} localhost."]}
+    settings = {"proxy": "readonly", "discovery-srv": "example.org", "host-whitelist": "127.0.0.1"}
+    with (
+        serving(records) as dns,
+        running(
+            OldProxy(Program("proxy", (sys.executable, "-c", WITH_DNS, str(dns[1]))), tmp_path / "proxy", settings)
+        ) as proxy,
+    ):
+        assert proxy.post("kv/range", {"key": KEY})[0] == 200
+        assert b"this proxy is read-only" in proxy.post("kv/put", {"key": KEY})[1]
+        assert proxy.post("kv/range", {"key": KEY}, Host="other.example.org")[0] == 421
+
+
+def test_a_proxy_finds_its_peers_at_a_discovery_service(tmp_path, server):
+    with Client(server.endpoint) as client:
+        client.put("/_etcd/registry/proxied/members/1", initial_cluster([server]))
+    settings = {"discovery-endpoints": f"http://{server.endpoint}", "discovery-token": "proxied"}
+    with running(OldProxy(actcd(), tmp_path / "proxy", settings)) as proxy:
+        assert proxy.post("kv/range", {"key": KEY})[0] == 200
