@@ -28,8 +28,8 @@ from actcd.override import override
 from actcd.proto.rpc_pb2 import AlarmRequest, Member, MemberListRequest, MemberListResponse, RangeRequest, WatchResponse
 from actcd.proxy.grpcproxy.cache import RangeCache
 from actcd.proxy.grpcproxy.errors import ABANDONED, READ_ONLY, STOPPED
-from actcd.proxy.grpcproxy.forwarder import UpstreamCalls
-from actcd.proxy.grpcproxy.http_handlers import Probes, ProxyPages
+from actcd.proxy.grpcproxy.forwarder import CACHE_CLEARING_ERRORS, UpstreamCalls
+from actcd.proxy.grpcproxy.http_handlers import PROBED_KEY, Probes, ProxyPages
 from actcd.proxy.grpcproxy.json_gateway import ProxyHost
 from actcd.proxy.grpcproxy.kv import KvProxy, finish
 from actcd.proxy.grpcproxy.leasing.kv import LeasingKv
@@ -73,6 +73,9 @@ if TYPE_CHECKING:
     from actcd.proxy.grpcproxy.settings import ProxyOptions
 
 RECOVERY_RETRY_S: Final = 1.0
+ACCESS_CHECK_S: Final = 1.0
+ACCESS_CHECK_TIMEOUT_S: Final = 5.0
+"""Interval and timeout of the checks whether clients without a token may still read."""
 ALARM: Final = "/etcdserverpb.Maintenance/Alarm"
 
 
@@ -162,6 +165,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         self._proxies: tuple[tuple[str, str], ...] = ()
         self._tasks = Tasks(partial(dispatcher.fatal, type(self).__name__))
         self._open_at_s: float | None = None
+        self._check_access_at_s = 0.0
 
     # -- the actor ---------------------------------------------------------------------------------------------------
 
@@ -321,6 +325,17 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         if self._open_at_s is not None and now_s >= self._open_at_s:
             self._open_at_s = None
             self._recover_order()
+        if now_s >= self._check_access_at_s and (len(self._cache) or self._leasing is not None):
+            self._check_access_at_s = now_s + ACCESS_CHECK_S
+            request = RangeRequest(key=PROBED_KEY, serializable=True, count_only=True)
+            self.probe_range(request.SerializeToString(), ACCESS_CHECK_TIMEOUT_S, self._take_access)
+
+    def _take_access(self, outcome: bytes | Status) -> None:
+        """Stop answering reads from memory if authentication was turned on, perhaps not through this proxy."""
+        if isinstance(outcome, Status) and outcome.message in CACHE_CLEARING_ERRORS:
+            self._cache.clear()
+            if self._leasing is not None:
+                self._leasing.disown()
 
     # -- HTTP pages --------------------------------------------------------------------------------------------------
 

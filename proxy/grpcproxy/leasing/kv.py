@@ -110,6 +110,12 @@ class LeasingKv(Forwarder):
             del self._yielded[key]
         self._wake(lambda write: now_s >= write.again_s)
 
+    def disown(self) -> None:
+        """Give up all keys, because anonymous clients may no longer read them."""
+        if self._owned:
+            self._owned.clear()
+            self._session.drop()
+
     def stop(self) -> None:
         """Give up all keys, so that other proxies do not wait until the lease expires."""
         self._owned.clear()
