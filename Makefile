@@ -189,9 +189,14 @@ sim-seats: $(VENV)/dev.stamp ## clusters that follow the list "members", with lo
 sim-archive: $(VENV)/dev.stamp ## archives of wiped, restored and copied stores, in a faulty bucket
 	$(call simulate,archive)
 
+sim-proxy: $(VENV)/dev.stamp ## the gRPC proxy's watches, with slow clients, failing members and expiring tokens
+	$(call simulate,proxy)
+
 # Disks fill up only if it may mount a tmpfs. PROGRAMS=actcd,actcd,etcd-3.7 mixes the cluster, after "make reference".
+# THROUGH=grpc-proxy or THROUGH=gateway puts a proxy before it.
 nemesis: compiled ## clusters of processes under kills, pauses, partitions and full disks, for MINUTES
-	$(BIN)/python -m tests.nemesis --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED),--from $(FROM)) $(if $(PROGRAMS),--programs $(PROGRAMS))
+	$(BIN)/python -m tests.nemesis --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED),--from $(FROM)) $(if $(PROGRAMS),--programs $(PROGRAMS)) \
+		$(if $(THROUGH),--through $(THROUGH))
 
 nemesis-locks: compiled ## three `actcd lock` commands compete under the same faults, for MINUTES
 	$(BIN)/python -m tests.nemesis.locks --minutes $(or $(MINUTES),5) --seed $(or $(SEED),$(FROM))

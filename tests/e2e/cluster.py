@@ -40,6 +40,8 @@ class MemberProcess(Server):
     proxy: Proxy | None = None
     id: int = 0
     """0 before the member's first answer."""
+    metadata: tuple[tuple[str, str], ...] = ()
+    """The token for its status, its hash and `lengthen_log`, if authentication is on."""
 
     @property
     def peer_url(self) -> str:
@@ -231,13 +233,15 @@ class Cluster:
 
     def _status(self, member: MemberProcess) -> rpc_pb2.StatusResponse:
         with suppress(grpc.RpcError), connect(member.endpoint) as client:
-            answer: rpc_pb2.StatusResponse = client.maintenance.Status(rpc_pb2.StatusRequest(), timeout=2.0)
+            answer: rpc_pb2.StatusResponse = client.maintenance.Status(
+                rpc_pb2.StatusRequest(), timeout=2.0, metadata=member.metadata
+            )
             return answer
         return rpc_pb2.StatusResponse()
 
     def _hash(self, member: MemberProcess) -> tuple[int, int, int]:
         with suppress(grpc.RpcError), connect(member.endpoint) as client:
-            answer = client.maintenance.HashKV(rpc_pb2.HashKVRequest(), timeout=5.0)
+            answer = client.maintenance.HashKV(rpc_pb2.HashKVRequest(), timeout=5.0, metadata=member.metadata)
             return answer.hash, answer.compact_revision, answer.header.revision
         return (0, 0, id(member))
 
@@ -362,7 +366,10 @@ def lengthen_log(member: MemberProcess, count: int, in_flight: int = 50) -> None
     revoke = rpc_pb2.LeaseRevokeRequest(ID=1)  # no such lease exists, which is found out only when the entry is applied
     with connect(member.endpoint) as client:
         while count > 0:
-            calls = [client.lease.LeaseRevoke.future(revoke, timeout=CALL_TIMEOUT_S) for _ in range(in_flight)]
+            calls = [
+                client.lease.LeaseRevoke.future(revoke, timeout=CALL_TIMEOUT_S, metadata=member.metadata)
+                for _ in range(in_flight)
+            ]
             count -= sum(call.code() is grpc.StatusCode.NOT_FOUND for call in calls)
 
 

@@ -1,4 +1,4 @@
-"""gRPC proxies as processes, actcd's and etcd's, in front of the harness's servers."""
+"""Proxies as processes, actcd's and etcd's, in front of the harness's servers."""
 
 import signal
 from collections.abc import Iterator, Sequence
@@ -51,10 +51,22 @@ class GrpcProxy(Server):
         return self.stop(signal.SIGTERM)
 
 
+class TcpGateway(GrpcProxy):
+    """It has no page of its own, so it is ready when a member answers."""
+
+    metrics_path: ClassVar = "/version"
+
+
+def proxy_of(server: Program, command: str = "grpc-proxy") -> Program:
+    """The proxy that comes with *server*; *command* is grpc-proxy or gateway."""
+    return Program(server.name, (*server.command, command, "start"))
+
+
 @contextmanager
 def proxying(program: Program, directory: Path, servers: Sequence[Server], *flags: str) -> Iterator[GrpcProxy]:
     """Run a proxy in front of *servers*, and kill it at the end."""
-    proxy = GrpcProxy(program, directory, behind=[server.endpoint for server in servers], flags=flags)
+    kind = TcpGateway if "gateway" in program.command else GrpcProxy
+    proxy = kind(program, directory, behind=[server.endpoint for server in servers], flags=flags)
     try:
         proxy.start()
         yield proxy

@@ -2,6 +2,7 @@
 
     python -m tests.nemesis --minutes 30
     python -m tests.nemesis --seed 7 --seconds 60 --programs actcd,actcd,etcd-3.7
+    python -m tests.nemesis --through grpc-proxy
 
 The exit code is 1 if a guarantee was broken. The output then names the folder with data and logs of that cluster.
 """
@@ -18,6 +19,8 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from actcd.testing.history.revisions import Failure
+from tests.e2e.grpc_proxies import proxy_of
 from tests.e2e.harness import Program, actcd, real_etcd
 from tests.e2e.releases import RELEASES, etcd
 from tests.nemesis.run import run
@@ -41,10 +44,12 @@ def main() -> int:
     parser.add_argument("--seed", type=int, help="run this seed only")
     parser.add_argument("--from", dest="first", type=int, default=int(time.time()), help="the first seed")
     parser.add_argument("--programs", default="", help="one for each member, comma separated; default all actcd")
+    parser.add_argument("--through", choices=("grpc-proxy", "gateway"), help="a proxy; odd seeds have authentication")
     options = parser.parse_args()
     end_s = time.monotonic() + options.minutes * 60
     seed = options.first if options.seed is None else options.seed
     seconds = min(options.seconds, options.minutes * 60)
+    proxy = options.through and proxy_of(actcd(), options.through)
     while True:
         named = options.programs.split(",") if options.programs else ["actcd"] * SIZES[seed % len(SIZES)]
         directory = Path(tempfile.mkdtemp(prefix=f"nemesis-{seed}-"))
@@ -56,10 +61,15 @@ def main() -> int:
         print(f"seed {seed}: {', '.join(named)} in {directory}", flush=True)
         programs = [PROGRAMS[name]() for name in named]
         try:
-            print(run(directory, programs=programs, seed=seed, seconds=seconds, say=say), flush=True)
-        except Exception:  # noqa: BLE001 - reported
+            has_auth = bool(proxy and seed % 2)
+            verdict = run(
+                directory, programs=programs, seed=seed, seconds=seconds, say=say, proxy=proxy, has_auth=has_auth
+            )
+            print(verdict, flush=True)
+        except (Exception, Failure, BaseExceptionGroup):  # noqa: BLE001 - reported
             print(f"seed {seed} failed: {traceback.format_exc()}")
-            print(f"replay: make nemesis SEED={seed} PROGRAMS={','.join(named)}", flush=True)
+            through = f" THROUGH={options.through}" if proxy else ""
+            print(f"replay: make nemesis SEED={seed} PROGRAMS={','.join(named)}{through}", flush=True)
             return 1
         shutil.rmtree(directory)
         if options.seed is not None or time.monotonic() > end_s:

@@ -21,10 +21,11 @@ from tests.sim import operations
 from tests.sim.model import Model
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
     from actcd.testing.history.answers import Operation
     from tests.e2e.cluster import MemberProcess
+    from tests.e2e.grpc_proxies import GrpcProxy
 
 KEYS: Final = (b"a", b"b", b"c/1", b"c/2", b"c/3", b"d")
 RANGES: Final = ((b"a", b"b"), (b"c/", b"c0"), (b"a", b"e"))
@@ -71,6 +72,10 @@ class Workload:
     recorded: dict[str, int] = field(default_factory=dict)
     """The last revision of each recorder."""
     ended: bool = False
+    proxy: GrpcProxy | None = None
+    """Clients and watchers connect to it instead of the members.  Recorders do not."""
+    metadata: Callable[[], tuple[tuple[str, str], ...]] = tuple
+    """Returns the metadata for a new call."""
 
     def life_of(self, member: MemberProcess) -> str:
         """Return a name for the current process of *member*."""
@@ -90,7 +95,9 @@ class WorkloadClient:
 
     async def run(self) -> None:
         """Send requests until the workload ends."""
-        channels = {member.name: aio_channel(member.endpoint) for member in self._workload.members}
+        channels = {
+            member.name: aio_channel((self._workload.proxy or member).endpoint) for member in self._workload.members
+        }
         try:
             while not self._workload.ended:
                 if self._random.random() < MOVES:
@@ -133,14 +140,18 @@ class WorkloadClient:
         refused = False
         try:
             call: Any = channel.unary_unary(operation.method)
-            answer = await call(operation.payload, timeout=self._random.choice(PATIENCE_S))
+            answer = await call(
+                operation.payload, timeout=self._random.choice(PATIENCE_S), metadata=workload.metadata()
+            )
         except grpc.aio.AioRpcError as error:
             refused = error.code() in REFUSALS
             if not refused:
                 self._member = self._random.choice(workload.members)
                 await asyncio.sleep(AFTER_ERROR_S)
         ended_s = time.monotonic()
-        if workload.life_of(member) != at:
+        if workload.proxy is not None:  # serializable reads may go backwards, so each is a session of its own
+            at = "the proxy" if operation.linearizable else f"the proxy, request {self._count}"
+        elif workload.life_of(member) != at:
             at = f"{at} or the next"
         workload.history.append(Asked(self.name, at, operation, began_s, ended_s, answer, refused))
         if answer is not None:

@@ -268,7 +268,7 @@ class Nemesis:
         self._say(f"transfer leadership from {leader.name} to {target.name}")
         request = MoveLeaderRequest(targetID=self._cluster.member_id(target))
         with suppress(grpc.RpcError), connect(leader.endpoint) as client:
-            client.maintenance.MoveLeader(request, timeout=LASTS_S[1])
+            client.maintenance.MoveLeader(request, timeout=LASTS_S[1], metadata=leader.metadata)
 
 
 def names(members: list[MemberProcess]) -> str:

@@ -9,9 +9,12 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.testing.history.revisions import Failure
 from tests.e2e.cluster import Cluster
+from tests.e2e.grpc_proxies import proxying
 from tests.nemesis.clients import Workload, WorkloadClient
 from tests.nemesis.disks import SmallDisk
 from tests.nemesis.faults import Nemesis
+from tests.nemesis.proxies import ProxyNemesis
+from tests.nemesis.tokens import as_root, enable_auth, jwt_settings
 from tests.nemesis.watchers import Watcher
 from tests.sim.history import check_history
 
@@ -48,6 +51,8 @@ def run(
     seed: int,
     seconds: float,
     say: Callable[[str], None],
+    proxy: Program | None = None,
+    has_auth: bool = False,
 ) -> Verdict:
     """Run a cluster of *programs* under faults for *seconds*, then check everything; raises Failure."""
     with ExitStack() as stack:
@@ -57,24 +62,37 @@ def run(
             stack.callback(disk.close)
         except OSError as error:
             say(f"no disk will be filled, because this machine permits no mount: {error}")
-        cluster = Cluster(directory, programs=programs, settings=SETTINGS)
+        cluster = Cluster(
+            directory, programs=programs, settings=SETTINGS | (jwt_settings(directory) if has_auth else {})
+        )
         stack.callback(cluster.close)
         cluster.found(len(programs))
         for member in cluster.members:
             assert cluster.member_id(member), f"{member.name} does not tell its id"
-        return asyncio.run(_run(cluster, disk, seed, seconds, say))
+        workload = Workload(seed, cluster.members, THINK_S)
+        if has_auth:
+            enable_auth(cluster)
+            workload.metadata = as_root
+        if proxy is not None:
+            workload.proxy = stack.enter_context(proxying(proxy, directory / "proxy", cluster.members))
+        return asyncio.run(_run(cluster, disk, workload, seconds, say))
 
 
 async def _run(
-    cluster: Cluster, disk: SmallDisk | None, seed: int, seconds: float, say: Callable[[str], None]
+    cluster: Cluster, disk: SmallDisk | None, workload: Workload, seconds: float, say: Callable[[str], None]
 ) -> Verdict:
-    workload = Workload(seed, cluster.members, THINK_S)
     recorders = [Watcher(number, workload, recorded=member) for number, member in enumerate(cluster.members)]
     watchers = [Watcher(number, workload) for number in range(WATCHERS)]
     clients = [WorkloadClient(number, workload) for number in range(CLIENTS)]
-    nemesis = Nemesis(cluster, disk, workload, say)
+    holders = []
+    if workload.proxy is None:
+        nemesis = Nemesis(cluster, disk, workload, say)
+    else:
+        nemesis = ProxyNemesis(cluster, disk, workload, say)
+        watchers.append(nemesis.watcher)
+        holders.append(nemesis.holder)
     async with asyncio.TaskGroup() as group:
-        following = [group.create_task(watcher.run()) for watcher in (*recorders, *watchers)]
+        following = [group.create_task(each.run()) for each in (*recorders, *watchers, *holders)]
         asking = [group.create_task(client.run()) for client in clients]
         try:
             await asyncio.to_thread(nemesis.run, seconds)

@@ -49,7 +49,9 @@ class Watcher:
     async def run(self) -> None:
         """Follow until cancelled."""
         members = self._workload.members if self._recorded is None else [self._recorded]
-        channels = {member.name: aio_channel(member.endpoint) for member in members}
+        channels = {
+            member.name: aio_channel((self._recorded or self._workload.proxy or member).endpoint) for member in members
+        }
         try:
             while True:
                 member = self._random.choice(members)
@@ -66,7 +68,7 @@ class Watcher:
                 await channel.close()
 
     async def _follow(self, channel: grpc.aio.Channel, *, asks_progress: bool) -> None:
-        call: Any = channel.stream_stream(WATCH)()
+        call: Any = channel.stream_stream(WATCH)(metadata=self._workload.metadata())
         try:
             create = WatchCreateRequest(
                 key=self._key,
@@ -81,6 +83,8 @@ class Watcher:
                 await call.write(progress.SerializeToString())
             while (message := await call.read()) is not grpc.aio.EOF:
                 response = WatchResponse.FromString(message)
+                if response.created and response.cancel_reason.endswith("invalid auth token"):
+                    return  # it has expired on its way
                 self._take(response)
                 if response.canceled:
                     return
