@@ -6,7 +6,7 @@ All rows of one round run on one fresh server, in this order, so both programs h
 import multiprocessing
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,6 +14,7 @@ from google.protobuf.message import Message
 
 from actcd.proto import rpc_pb2
 from tests.e2e.client import connect
+from tests.e2e.grpc_proxies import proxy_of, proxying
 from tests.e2e.harness import Server, wait_for
 from tools.bench import fanout, h2load, load
 
@@ -22,6 +23,7 @@ SECONDS_MIN: Final = 2.0
 RANGE_KEYS_COUNT: Final = 10_000
 WATCH_CONNECTIONS_COUNT: Final = 10
 WATCHERS_PER_CONNECTION: Final = 100
+WATCHED_KEYS: Final = [[b"bench/watch"] * WATCHERS_PER_CONNECTION] * WATCH_CONNECTIONS_COUNT
 UNDELIVERED_REVISIONS_MAX: Final = 20
 """The writer stays at most this far ahead of the watchers, so that no server falls back to reading history."""
 DELIVERY_TIMEOUT_S: Final = 30.0
@@ -166,13 +168,23 @@ def _big_ranges() -> Row:
 
 def _watch() -> Row:
     """All watchers have the same key, which is written as fast as its events are delivered."""
-    keys = [[b"bench/watch"] * WATCHERS_PER_CONNECTION] * WATCH_CONNECTIONS_COUNT
     name = f"watch, {WATCH_CONNECTIONS_COUNT * WATCHERS_PER_CONNECTION:,} watchers, events delivered"
 
     def measure(bench: Bench) -> Mapping[str, float]:
-        return {name: events_per_s(bench, keys, UNDELIVERED_REVISIONS_MAX)}
+        return {name: events_per_s(bench, WATCHED_KEYS, UNDELIVERED_REVISIONS_MAX)}
 
     return Row("watch", {name: "/s"}, measure)
+
+
+def _watch_through_proxy() -> Row:
+    """The watchers and the writer use each program's own gRPC proxy."""
+    name = f"gRPC proxy, {WATCH_CONNECTIONS_COUNT * WATCHERS_PER_CONNECTION:,} watchers, events delivered"
+
+    def measure(bench: Bench) -> Mapping[str, float]:
+        with proxying(proxy_of(bench.server.program), bench.directory / "proxy", [bench.server]) as proxy:
+            return {name: events_per_s(replace(bench, server=proxy), WATCHED_KEYS, UNDELIVERED_REVISIONS_MAX)}
+
+    return Row("gRPC proxy", {name: "/s"}, measure)
 
 
 def events_per_s(bench: Bench, keys: Sequence[Sequence[bytes]], undelivered_max: int) -> float:
@@ -286,4 +298,5 @@ def rows() -> Iterator[Row]:
     yield _lease_grants()
     yield _big_ranges()
     yield _watch()
+    yield _watch_through_proxy()
     yield _restart(100_000)
