@@ -1,4 +1,7 @@
-"""docs/tutorial.md: its commands run in one shell, and print what the page shows. Only the ports differ."""
+"""docs/tutorial.md: its commands run in one shell, and print what the page shows. Only the ports differ.
+
+The commands of docs/proxies.md run after its first put.
+"""
 
 import os
 import re
@@ -18,7 +21,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.long]
 
 PATIENCE_S = 180.0
 END = "end of the command\n"
-OBSERVERS = ("actcd cluster status", "actcd archive history")
+OBSERVERS = ("actcd cluster status", "actcd archive history", "ETCDCTL_ENDPOINTS=")
 """These commands change nothing, and are repeated until they show the state that a slower reader would see."""
 
 
@@ -45,9 +48,9 @@ class Shell:
             os.killpg(self.process.pid, signal.SIGKILL)
 
 
-def steps():
+def steps(page="tutorial.md"):
     """Return each command with its output. A command continues on indented lines, until its output begins."""
-    session = "".join(blocks("tutorial.md", "console"))
+    session = "".join(blocks(page, "console"))
     return re.findall(r"^\$ (.*\n(?: .*\n)*)((?:(?!\$ ).*\n)*)", session, re.MULTILINE)
 
 
@@ -66,6 +69,10 @@ def test_five_commands_precede_the_first_put():
 def test_the_tutorial_runs_as_written(tmp_path):
     with ExitStack() as stack:
         ports = {f"{n}23{end}": stack.enter_context(reserve_port()).getsockname()[1] for n in "123" for end in (79, 80)}
+        ports["23790"] = stack.enter_context(reserve_port()).getsockname()[1]
+        session = steps()
+        after_put = [command.startswith("actcd put") for command, _ in session].index(True) + 1
+        session[after_put:after_put] = steps("proxies.md")
 
         def here(text):
             text = text.replace("${n}2379", "${client_ports[$n]}")
@@ -74,7 +81,7 @@ def test_the_tutorial_runs_as_written(tmp_path):
         (tmp_path / "actcd.yaml").write_text(here(blocks("tutorial.md", "yaml")[0]))
         shell = stack.enter_context(closing(Shell(tmp_path)))
         shell.run(here("client_ports=(none 12379 22379 32379)"))
-        for command, shown in (map(here, step) for step in steps()):
+        for command, shown in (map(here, step) for step in session):
             if command.startswith(OBSERVERS):
                 wait_for(lambda c=command, s=shown: matches(shell.run(c), s), PATIENCE_S, f"{command} shows {shown}")
             else:
