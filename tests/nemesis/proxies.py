@@ -123,6 +123,8 @@ class ProxyNemesis(Nemesis):
     def _lasting(self, kind: str, client: LeaseHolder | StayingWatcher, further_s: float) -> None:
         self._expect_progress("without a fault")
         victim = next((each for each in self._cluster.members if each.id == client.member_id), self._any())
+        if kind == "stop" and victim.program.name != "actcd" and victim in self._cluster.leaders():
+            further_s = 0.0  # after a longer pause, etcd's former leader may revoke renewed leases
         self._say(f"{kind} {victim.name}, which serves the {type(client).__name__}")
         try:
             if kind == "stop":
