@@ -45,7 +45,7 @@ class Watcher:
         self.progress_notify: Final = request.progress_notify
         self.prev_kv: Final = request.prev_kv
         self.fragment: Final = request.fragment
-        self.drops: Final = frozenset(request.filters)
+        self.drops: Final[frozenset[int]] = frozenset(request.filters)
         """Types of events to leave out.  A filter has the same number as the type that it removes."""
         self.next_revision = 0
         """Its position when it last joined or left a broadcast; 0 until its creation is confirmed."""
