@@ -34,6 +34,10 @@ if TYPE_CHECKING:
     from actcd.services.server import Export
 
 PIECE_BYTES: Final = 256 * 1024
+BATCH_BYTES: Final = 2 << 20
+"""The worker builds this much at a time. Each batch takes several turns of the loop, and a busy leader's turns are
+long: with single pieces, the transfer would be slower than the clients' writes."""
+
 SNAPSHOT_RETRY_S: Final = 1.0
 """Delay before a failed snapshot is sent again, because creating one is expensive."""
 
@@ -110,8 +114,9 @@ class OutgoingSnapshots:
 
             async def pieces() -> AsyncIterator[bytes]:
                 yield start
-                while piece := await self._run_in_worker(partial(export.read, PIECE_BYTES)):
-                    yield piece
+                while batch := await self._run_in_worker(partial(_read_batch, export)):
+                    for piece in batch:
+                        yield piece
 
             headers = [("Content-Type", "application/octet-stream"), *self._identity.request_headers()]
             answer = await self._links.client.upload(
@@ -148,6 +153,15 @@ class OutgoingSnapshots:
             finally:
                 del outcome  # its traceback refers to this frame, which would be a cycle
         return outcome
+
+
+def _read_batch(export: Export) -> list[bytes]:
+    """Return the next pieces; none at the end. Raises OSError."""
+    batch, size_bytes = [], 0
+    while size_bytes < BATCH_BYTES and (piece := export.read(PIECE_BYTES)):
+        batch.append(piece)
+        size_bytes += len(piece)
+    return batch
 
 
 def resolve(future: asyncio.Future[Any], outcome: object) -> None:
