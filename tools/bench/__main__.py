@@ -25,7 +25,7 @@ from tools.bench import (
 from tools.bench.clients import python_clients
 from tools.bench.members import three_members
 from tools.bench.rounds import PROGRAMS, is_compiled, measure
-from tools.bench.rows import restart_with_a_million_keys, rows
+from tools.bench.rows import restart_with_a_million_keys, rows, watch_through_proxy
 
 
 def main() -> None:
@@ -58,6 +58,7 @@ def main() -> None:
         *go_client.rows(),
         *overload.rows(),
         gateway.row(),
+        watch_through_proxy(),
         upkeep.row(),
         python_clients(),
         *floods.rows(),

@@ -176,8 +176,8 @@ def _watch() -> Row:
     return Row("watch", {name: "/s"}, measure)
 
 
-def _watch_through_proxy() -> Row:
-    """The watchers and the writer use each program's own gRPC proxy."""
+def watch_through_proxy() -> Row:
+    """The watchers and the writer use each program's own gRPC proxy.  On a busy machine, etcd's drops streams."""
     name = f"gRPC proxy, {WATCH_CONNECTIONS_COUNT * WATCHERS_PER_CONNECTION:,} watchers, events delivered"
 
     def measure(bench: Bench) -> Mapping[str, float]:
@@ -298,5 +298,4 @@ def rows() -> Iterator[Row]:
     yield _lease_grants()
     yield _big_ranges()
     yield _watch()
-    yield _watch_through_proxy()
     yield _restart(100_000)
