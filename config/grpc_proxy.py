@@ -46,10 +46,8 @@ class ProxyFlags:
     enable_pprof: bool = flag("Whether to show profiles below /debug/pprof/.", SWITCH, False)
     max_send_bytes: int = flag("Maximum size of a message to a member, in bytes; 0 for no limit.", SIGNED, 1_572_864)
     max_recv_bytes: int = flag("Maximum size of a message from a member, in bytes; 0 for no limit.", SIGNED, INT32_MAX)
-    dial_keepalive_time: float = flag(
-        "Silence after which a member is pinged; 0 for 1 s, with a timeout of 4 s.", DURATION_S, 0.0
-    )
-    dial_keepalive_timeout: float = flag("Timeout of a ping to a member, with --dial-keepalive-time.", DURATION_S, 20.0)
+    dial_keepalive_time: float = flag("Silence after which a member is pinged; 0 for 1 s.", DURATION_S, 0.0)
+    dial_keepalive_timeout: float = flag("Timeout of a ping to a member.", DURATION_S, 20.0)
     permit_without_stream: bool = flag("Whether to ping the members even without open calls.", SWITCH, False)
     grpc_keepalive_min_time: float = flag(
         "Minimum interval of clients' pings; clients that ping more often are disconnected.", DURATION_S, 5.0

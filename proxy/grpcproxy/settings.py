@@ -36,8 +36,9 @@ class Upstream:
     sync_interval_s: float = 0.0
     """Interval at which the addresses are updated from the member list; 0: never."""
     keepalive_time_s: float = 0.0
-    """0: ping as the Python client does."""
+    """0: ping as early as the Python client does."""
     keepalive_timeout_s: float = 20.0
+    """It is long, because it ends writes that cannot be repeated.  Health checks move the other calls earlier."""
     keepalive_when_idle: bool = False
     send_bytes_max: int = 1_572_864
     receive_bytes_max: int = INT32_MAX

@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     """Connects to an endpoint.  Raises WireError, OSError and ValueError."""
 
 CONNECT_TIMEOUT_S: Final = 5.0
+PING_TIMEOUT_S: Final = 20.0
+"""Replaces a timeout of 0, as in Go's gRPC."""
 CACHED_METADATA_BYTES_MAX: Final = 2048
 """Enough for a JWT.  Each field counts 32 bytes more than its text, as in HPACK."""
 USER_AGENT: Final = "actcd-grpc-proxy"
@@ -50,14 +52,13 @@ def endpoint_of(text: str, *, tls: bool) -> Endpoint:
 
 def limits_of(settings: Upstream) -> Limits:
     """Return the limits of each connection."""
-    limits = LIMITS
+    limits = LIMITS._replace(ping_timeout_s=settings.keepalive_timeout_s or PING_TIMEOUT_S)
     if settings.receive_bytes_max > 0:
         limits = limits._replace(message_bytes_max=settings.receive_bytes_max)
     if settings.keepalive_time_s > 0:
         limits = limits._replace(
             ping_after_s=settings.keepalive_time_s,
             ping_interval_s=max(settings.keepalive_time_s, LIMITS.ping_interval_s),
-            ping_timeout_s=settings.keepalive_timeout_s,
             pings_when_idle=settings.keepalive_when_idle,
         )
     return limits

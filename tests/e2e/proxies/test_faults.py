@@ -97,3 +97,18 @@ def test_a_health_check_at_the_metrics_address_leaves_watches_alone(tmp_path, se
             put(client, b"probed", b"v")
             wait_for(lambda: watch.values == [b"v", b"v"], 20, "the events arrive")
             assert proxy.metric("etcd_grpc_proxy_watchers_coalescing_total") == 1
+
+
+@pytest.mark.extended
+def test_calls_outlast_a_pause_of_the_only_member(tmp_path, make_server):
+    server = make_server(actcd(), {})
+    with proxying(actcd_proxy(), tmp_path / "proxy", [server]) as proxy, connect(proxy.endpoint) as client:
+        put(client, b"k", b"v")
+        server.process.send_signal(signal.SIGSTOP)
+        try:
+            write = client.kv.Put.future(rpc_pb2.PutRequest(key=b"k"), timeout=60)
+            with pytest.raises(grpc.FutureTimeoutError):
+                write.result(timeout=10)
+        finally:
+            server.process.send_signal(signal.SIGCONT)
+        assert write.exception() is None
