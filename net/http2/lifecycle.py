@@ -26,6 +26,10 @@ if TYPE_CHECKING:
 RESET_IDS_MAX: Final = 1000
 """Most reset streams that a connection remembers, to ignore their late frames."""
 
+DRAIN_PING_S_MAX: Final = 1.0
+"""Time for the answer to a drain's ping.  A blocking client does not read its idle connection, and a long stop would
+cost leases."""
+
 _KEEPALIVE_PING: Final = b"keepaliv"
 _DRAIN_PING: Final = b"draining"
 
@@ -146,6 +150,7 @@ class ConnectionLifecycle(ConnectionWriter):
             self.out.append(frames.goaway_frame(frames.STREAM_ID_MAX, ErrorCode.NO_ERROR, "graceful_stop"))
             self.out.append(frames.frame(frames.PING, 0, 0, _DRAIN_PING))
             self.schedule_flush()
+            self.check_at(self.server.now() + DRAIN_PING_S_MAX)
 
     def pong(self, payload: bytes) -> None:
         """Handle a PING acknowledgement.  For the ping of a drain, fix the last stream that is served."""
@@ -194,6 +199,9 @@ class ConnectionLifecycle(ConnectionWriter):
             self.transport.abort()
         elif self.block_since_s is not None and now_s - self.block_since_s >= limits.header_timeout_s:
             self.fail(ErrorCode.ENHANCE_YOUR_CALM, "header block not complete in time")
+        elif self._draining:
+            self.pong(_DRAIN_PING)
+            self.schedule_flush()
         elif limits.keepalive_interval_s:
             self._keep_alive(now_s)
 

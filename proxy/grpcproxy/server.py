@@ -57,6 +57,7 @@ from actcd.services.http.client import route
 from actcd.services.interceptors.auth import CallWrapper
 from actcd.services.interceptors.grpc_metrics import GO_CODES
 from actcd.services.interceptors.grpc_metrics import samples as grpc_samples
+from actcd.services.interceptors.long_running import LongRunningStreams
 from actcd.services.rpc.health import Health
 
 if TYPE_CHECKING:
@@ -166,12 +167,13 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         self._tasks = Tasks(partial(dispatcher.fatal, type(self).__name__))
         self._open_at_s: float | None = None
         self._check_access_at_s = 0.0
+        self._long_running = LongRunningStreams()
 
     # -- the actor ---------------------------------------------------------------------------------------------------
 
     def setup(self) -> None:
         self._loop = asyncio.get_running_loop()
-        self._routes = self._make_routes()
+        self._routes = self._long_running.followed(self._make_routes())
         http: HttpHandler = ProxyPages(self, self._settings).handle
         if (options := self._settings.http) is not None:
             gateway = Gateway(ProxyHost(self), self._routes, options.message_bytes_max) if options.gateway else None
@@ -452,6 +454,7 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
     async def _drain(self, message: Drain) -> None:
         if self._leasing is not None:
             self._leasing.stop()
+        self._long_running.close(STOPPED)
         await self._engine.drain(message.timeout_s)
         await self._engine.close()
         message.after.send()

@@ -112,3 +112,15 @@ def test_calls_outlast_a_pause_of_the_only_member(tmp_path, make_server):
         finally:
             server.process.send_signal(signal.SIGCONT)
         assert write.exception() is None
+
+
+def test_a_stopping_proxy_ends_its_watches_instead_of_waiting_for_them(tmp_path, server):
+    with (
+        proxying(actcd_proxy(), tmp_path / "proxy", [server]) as proxy,
+        connect(proxy.endpoint) as client,
+        watching(client, created(b"stopping")) as watch,
+    ):
+        wait_for(lambda: watch.answers, 20, "the watcher is created")
+        proxy.process.send_signal(signal.SIGTERM)
+        wait_for(lambda: watch.error is not None, 20, "the watch ends")
+        assert (watch.error.code(), watch.error.details()) == (grpc.StatusCode.UNAVAILABLE, "the proxy is stopping")

@@ -785,6 +785,17 @@ def test_drain_without_streams_closes_at_once() -> None:
     assert client.transport.sent_eof
 
 
+@pytest.mark.parametrize("path", ["Echo", "Hold"])
+def test_a_drain_waits_for_calls_but_only_briefly_for_the_answer_to_its_ping(path) -> None:
+    client = FrameClient()
+    client.feed(client.headers(1, path=path), data(1, b""))
+    client.connection.drain()
+    client.world.loop.advance(1.5)
+    client.world.loop.turn()
+    assert client.received()[-1].payload == uint32(1) + uint32(0)
+    assert client.transport.sent_eof == (path == "Echo")
+
+
 def test_nothing_is_sent_after_the_end() -> None:
     """The last response of a drain closes the connection during a read. The rest of that read is ignored."""
     client = FrameClient()
