@@ -88,7 +88,7 @@ class Scheduler:
         self._woken_s = 0.0
         self._is_woken = False
         self._is_behind = False
-        """Whether further new jobs of this turn get a single step."""
+        """Whether a new job was queued or the scheduler is exhausted. Further ones in this turn get a single step."""
         self._new_s = 0.0
         self._rest_turns = 0
         self._rest_until_s = 0.0
@@ -107,29 +107,27 @@ class Scheduler:
         paused: Callable[[], None] | None = None,
         *,
         at_once: bool = True,
+        first_slices: float = 1.0,
     ) -> None:
         """Run *steps*, and call *then* with their result or EtcdError, which may happen before this method returns.
 
         *paused* is called after each slice in which the job has not ended, before anything else runs on this thread.
         A job that follows another one must not start *at_once*, because the chain would keep the thread.
+        *first_slices* is the time for which it runs at once.
         """
         job = _Job(steps, then, client, paused)
         if not at_once:
             self._add(job, priority)
             return
         began_s = self._now_s()
-        has_ended = self._advance(job, 0.0 if self._is_behind else began_s + self._slice_s)
+        has_ended = self._advance(job, 0.0 if self._is_behind else began_s + first_slices * self._slice_s)
         if not has_ended and not job.is_cancelled:
             self._add(job, priority)
         if priority != APPLYING:  # applying has only one job at a time
             self._new_s += self._now_s() - began_s
         if not has_ended or self.is_exhausted:
-            self.ration()
-
-    def ration(self) -> None:
-        """Give each further new job of this turn a single step."""
-        self._is_behind = True
-        self._wake_once()
+            self._is_behind = True
+            self._wake_once()
 
     def turn(self) -> None:
         """Give each priority its slice."""

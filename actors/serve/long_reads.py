@@ -2,7 +2,7 @@
 
 A running read has a pinned view, and gathers its response. A waiting one has neither, so thousands can wait. Every read
 is tried first, so a short one waits for no place. Scans (reads of many steps) and pages (reads of few steps) have
-separate limits, so a page does not wait for scans. In a crowd, that try is one step, and goes round-robin by client.
+separate limits, so a page does not wait for scans. In a crowd, that try is shorter, and goes round-robin by client.
 
 A connection is congested while it has many unsent responses. Its reads then wait, unless their responses are small.
 """
@@ -34,6 +34,9 @@ WAITING_MAX = 50_000
 PAGE_STEPS_MAX: Final = 32
 """A read becomes a scan after this many steps. If too many scans run then, it waits, and later starts over."""
 
+CROWDED_SLICES: Final = 0.5
+"""The length of a try in a crowd. A page of 500 keys ends in it, and after a longer read, there is time for others."""
+
 SMALL_RESPONSE_BYTES_MAX: Final = 16 << 10
 
 
@@ -56,7 +59,7 @@ class LongReads:
             self.begin(job, at_once)
 
     def try_later(self, call: LongCall, read: Callable[[View], Steps[bytes]]) -> None:
-        """Give *read* its first step after at most one such step of each other client."""
+        """Try *read* after at most one try of each other client."""
         self._untried.add(_Read(self, call, read, supervision.owner()))
         if not self._is_trying:
             self._is_trying = True
@@ -65,8 +68,7 @@ class LongReads:
     def _try_all(self) -> Steps[None]:
         untried = self._untried
         while untried.by_peer:
-            self._scheduler.ration()
-            self.begin(untried.pop(next(iter(untried.by_peer))), True)
+            self.begin(untried.pop(next(iter(untried.by_peer))), True, CROWDED_SLICES)
             yield
         self._is_trying = False
 
@@ -78,8 +80,9 @@ class LongReads:
             self.pages.fill()
             self.scans.fill()
 
-    def begin(self, job: _Read, at_once: bool) -> None:
-        self._scheduler.run(supervised_steps(job.owner, job.steps()), job.end, READING, job, job.pause, at_once=at_once)
+    def begin(self, job: _Read, at_once: bool, first_slices: float = 1.0) -> None:
+        steps = supervised_steps(job.owner, job.steps())
+        self._scheduler.run(steps, job.end, READING, job, job.pause, at_once=at_once, first_slices=first_slices)
 
 
 class _Waiting:

@@ -99,7 +99,7 @@ def test_a_stop_fails_the_rest_of_a_batch():
 
 @pytest.mark.parametrize("connections_count", [1, 30, 300])
 @pytest.mark.parametrize("steps_count", [5, 16, 100])
-def test_a_get_waits_for_no_list_and_a_short_list_for_one_step_of_each_client(connections_count, steps_count):
+def test_a_get_waits_for_no_list_and_a_short_list_for_one_try_of_each_client(connections_count, steps_count):
     listener = Listener()
     crowd = [listener.read(f"heavy {number % connections_count}", steps_count) for number in range(300)]
     short_list, get = listener.read("light", 1), listener.read("light")
@@ -107,7 +107,7 @@ def test_a_get_waits_for_no_list_and_a_short_list_for_one_step_of_each_client(co
     listener.wait_for(get)
     assert listener.now_s < 0.01
     listener.wait_for(short_list)
-    assert listener.now_s < 0.01 + 3 * STEP_S * connections_count
+    assert listener.now_s < 0.01 + 4 * STEP_S * connections_count
     for call in crowd:
         listener.wait_for(call)
 
