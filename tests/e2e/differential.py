@@ -37,6 +37,8 @@ EXCEPTIONS: Final[dict[str, str]] = {
 }
 """Differences that are left out of the comparison, with the reason."""
 
+PAUSE_S_MIN: Final = 0.05
+"""A longer time between two responses may be a pause of the machine, which only etcd deducts from TTLs."""
 TTL_TOLERANCE_S: Final = 1
 """TTLs are rounded to seconds. Twins adds the time between the calls to the two servers."""
 
@@ -216,6 +218,7 @@ class Twins:
         self._reference = reference
         self._label = label
         self.sent_count = 0
+        self._checked_s, self._paused_s = time.monotonic(), 0.0
         self.ttl_tolerance_s: float = TTL_TOLERANCE_S
         self._lease_call_s = 0.0
         """The longest time that a pair of calls about a lease has taken."""
@@ -272,7 +275,11 @@ class Twins:
     def check(self, method: str, request: Message, *, got: Outcome, expected: Outcome) -> None:
         """Raise an AssertionError with the request and both responses unless these are equivalent."""
         self.sent_count += 1
-        tolerance_s = self.ttl_tolerance_s + 2 * self._lease_call_s  # for the grant or renewal, and for this call
+        before_s, self._checked_s = self._checked_s, time.monotonic()
+        if self._checked_s - before_s > PAUSE_S_MIN:
+            self._paused_s += self._checked_s - before_s
+        calls_s = 2 * self._lease_call_s  # for the grant or renewal, and for this call
+        tolerance_s = self.ttl_tolerance_s + calls_s + self._paused_s
         assert equal(request, got, expected, tolerance_s), (
             f"{self._label}, request {self.sent_count}, {method}: answers differ\n"
             f"--- request {shown(request)}\n--- subject {shown(normalised(request, got))}\n"
