@@ -45,7 +45,7 @@ class _Peer:
         self.replicates_until = 0
         """Applies while the member is connected. It is short, so that a hung member costs little memory."""
         self.recovers_until = 0
-        """Applies after a snapshot, and is renewed until the member has reached the tail."""
+        """Applies from the start of a snapshot, and is renewed until the member has reached the tail."""
 
 
 class Retention:
@@ -105,7 +105,9 @@ class Retention:
         return min(max(node.applied - self._tail_entries, by_size), node.applied)
 
     def _follow(self, peer: _Peer, progress: Progress, before_tail: int) -> None:
-        """Renew the time limits of a member that has acknowledged further entries, or lacks none."""
+        """Renew the time limits of a member that gets a snapshot, has acknowledged further entries, or lacks none."""
+        if progress.state is ProgressState.SNAPSHOT:  # the transport ends a transfer that stands still
+            peer.recovers_until = self._tick_after(SNAPSHOT_PATIENCE_S)
         if progress.match > peer.match or progress.match >= self._node.applied:
             peer.replicates_until = self._ticks + SYNC_TIMEOUTS_MAX * self._node.config.election_ticks
             if self._ticks < peer.recovers_until and progress.match < before_tail:
@@ -113,11 +115,8 @@ class Retention:
         peer.match = progress.match
 
     def _advances(self, peer: _Peer, progress: Progress) -> bool:
-        return (
-            progress.state is ProgressState.SNAPSHOT  # the transport ends a transfer that stands still
-            or self._ticks < peer.recovers_until
-            or (progress.state is ProgressState.REPLICATE and self._ticks < peer.replicates_until)
-        )
+        is_connected = progress.state is ProgressState.REPLICATE
+        return self._ticks < peer.recovers_until or (is_connected and self._ticks < peer.replicates_until)
 
     def _tick_after(self, duration_s: float) -> int:
         return self._ticks + ceil(duration_s / self._tick_s)

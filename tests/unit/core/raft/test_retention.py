@@ -99,6 +99,15 @@ def test_the_receiver_of_a_snapshot_may_pause_and_reconnect_until_it_has_caught_
     assert len(leader.node.log) == TAIL_ENTRIES
 
 
+def test_an_acknowledgement_may_overtake_the_report_of_the_transfer():
+    leader = Leader()
+    index = leader.begin_snapshot()
+    leader.write()
+    acknowledge(leader.node, 3, index)
+    leader.write(then_s=10)
+    assert leader.node.log.first == index + 1
+
+
 @pytest.mark.parametrize(("took_s", "patience_s"), [(1, 30), (90, 90)])
 def test_a_receiver_that_stands_still_is_abandoned(took_s, patience_s):
     leader = Leader()
