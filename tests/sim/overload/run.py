@@ -222,9 +222,15 @@ def aftermath_of(fresh, troubled, seed=0):
     usual, backlog_ticks = errors_in_calm_of(fresh, len(fresh.writers), seed)
     later, _ = errors_in_calm_of(troubled, len(fresh.writers), seed, backlog_ticks)
     for number in innocents_of(fresh, usual):
-        if errors := later[number]:
+        if (errors := later[number]) and not fails_by_itself(fresh, number, seed):
             return f"{len(errors)} writes of client {number} fail after the trouble: {errors[0]}"
     return ""
+
+
+def fails_by_itself(fresh, number, seed):
+    """Return whether a client also fails without trouble and protection, though too rarely for one calm phase."""
+    longer = replace(fresh, writers=tuple(replace(each, lasts_s=5 * CALM_S) for each in fresh.writers))
+    return any(write.error for write in writes_of(longer, seed, is_protected=False)[number])
 
 
 def innocents_of(mix, errors):
