@@ -80,7 +80,7 @@ def _keep_alive(given: Invocation) -> None:
             raise CommandError("etcdserver: requested lease not found", EXIT_BAD_CONNECTION)
         print_response(renewed, options)
         return
-    if lease_id:  # no lease has the id 0, for which the client would grant one
+    if lease_id:  # with the id 0, the client would grant a new lease
         _print_renewals(given, lease_id, options)
     if options.how == "simple":
         put_line(f"lease {lease_id:016x} expired or revoked.")

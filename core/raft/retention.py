@@ -27,7 +27,7 @@ CATCH_UP_BYTES_MAX = 1 << 30
 """Maximum memory of the applied entries that a leader keeps for other members, unless half of the quota is more."""
 
 SNAPSHOT_PATIENCE_S: Final = 30.0
-"""Time for which the receiver of a snapshot may stand still, because it installs that snapshot."""
+"""Seconds that the leader waits for each acknowledgement after a snapshot, whose installation takes time."""
 
 BATCH_ENTRIES: Final = 1000
 BATCH_BYTES: Final = 1 << 20
