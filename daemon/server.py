@@ -30,7 +30,14 @@ from actcd.daemon.bootstrap.existing_cluster import JoinError
 from actcd.daemon.bootstrap.kept_history import KeptHistory
 from actcd.daemon.bootstrap.root_password import root_password_hash
 from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, bootstrap_storage
-from actcd.daemon.listeners.engines import ClientListener, PeerListener, client_places, client_security, peer_security
+from actcd.daemon.listeners.engines import (
+    ClientListener,
+    PeerListener,
+    client_places,
+    client_security,
+    listen_with_grpcio,
+    peer_security,
+)
 from actcd.daemon.listeners.peer_dialer import proxies_of
 from actcd.daemon.listeners.sockets import ListenError, listen
 from actcd.daemon.process import compiled
@@ -406,18 +413,16 @@ def bind_listeners(config: Config, transport: MemberTls, resources: ExitStack) -
     def opened(url: Url) -> socket.socket:
         return resources.enter_context(listen(url, reuse_port=config.member.socket_reuse_port, beside=all_urls))
 
-    native = config.own.engine == "native"
+    def for_clients(urls: tuple[Url, ...], serves: ListenerRole) -> ClientListener:
+        security = client_security(config, urls, serves, transport)
+        if config.own.engine == "native" or serves in {ListenerRole.HTTP, ListenerRole.METRICS}:
+            return ClientListener(urls, opened(urls[0]), serves, security)
+        port = listen_with_grpcio(config, urls[0], security)
+        resources.callback(port.close_if_unused)
+        return ClientListener(urls, port, serves, security)
+
     peers = [PeerListener(opened(url), peer_security(config, url, transport)) for url in config.member.listen_peer_urls]
-    clients = [
-        ClientListener(
-            urls,
-            # grpcio cannot use an existing socket, and serves only gRPC.
-            opened(urls[0]) if native or serves in {ListenerRole.HTTP, ListenerRole.METRICS} else None,
-            serves,
-            client_security(config, urls, serves, transport),
-        )
-        for urls, serves in client_places(config)
-    ]
+    clients = [for_clients(urls, serves) for urls, serves in client_places(config)]
     return Listeners(clients, peers, transport.dialling)
 
 

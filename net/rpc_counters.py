@@ -58,4 +58,5 @@ class RpcCounters:
             if len(self._versions) >= VERSIONS_MAX or not version.isprintable() or len(version) > VERSIONS_MAX:
                 version = UNKNOWN
             self._versions.add(version)
-        return self.counts.setdefault((path, version), MethodCounters())
+        key = path, version
+        return self.counts.get(key) or self.counts.setdefault(key, MethodCounters())

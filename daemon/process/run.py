@@ -64,6 +64,8 @@ def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
     write_notes(logger, notes)
     stop = StopSignal()
     sys.setswitchinterval(SWITCH_INTERVAL_S)
+    if config.own.engine == "grpcio":
+        os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # its lines would bypass the log's format, outputs and limits
     with suppress(RuntimeError, ValueError):  # standard error may be closed
         faulthandler.enable()  # a crash in compiled code would otherwise leave no trace
     machine = THIS_MACHINE._replace(host_name=lambda: config.member.name)

@@ -46,7 +46,7 @@ UNCOPIED_BYTES_MIN: Final = 1 << 20
 """Larger messages are sent apart from their prefix, because copying 30 MB takes 10 ms and more."""
 
 DEADLINE: Final = Status(Code.DEADLINE_EXCEEDED, "context deadline exceeded")
-_NO_MESSAGE: Final = Status(
+NO_MESSAGE: Final = Status(
     Code.INTERNAL, "cardinality violation: received no request message from non-client-streaming RPC"
 )
 _SEVERAL_MESSAGES: Final = Status(
@@ -274,7 +274,7 @@ class UnaryCall(GrpcCall):
         self.connection.uploads.release(self)
         self.count_buffered(0)
         if self.message is None:
-            self._refuse(TORN_MESSAGE if self.reader.held_bytes else _NO_MESSAGE)
+            self._refuse(TORN_MESSAGE if self.reader.held_bytes else NO_MESSAGE)
             return
         message, self.message = self.message, None
         self.receive_whole(message)

@@ -23,6 +23,7 @@ import structlog
 
 from actcd.net import supervision
 from actcd.net.grpcio.engine import GrpcioListener
+from actcd.net.grpcio.port import GrpcioPort
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import OK, Call, Code, HttpRequest, HttpResponder, Limits, Routes, Status, Stream
 from tests.fuzz.odd import wire
@@ -182,9 +183,14 @@ class Engine:
         routes, limits, on_batch_end = self.service.routes(), limits or Limits(), self.service.on_batch_end
         self.listener: NativeListener | GrpcioListener
         if kind == "grpcio":
-            grpcio = GrpcioListener(routes, limits, fatal=self.faults.put, on_batch_end=on_batch_end)
-            self.listener = grpcio
-            self.port = self.run(grpcio.start("127.0.0.1:0"))
+            port = GrpcioPort("127.0.0.1:0", limits)
+
+            async def start():
+                self.listener = GrpcioListener(port, routes, fatal=self.faults.put, on_batch_end=on_batch_end)
+                self.listener.start()
+
+            self.port = port.number
+            self.run(start())
         else:
             log = structlog.get_logger()
             native = NativeListener(routes, answer_http, limits, log, fatal=self.faults.put, on_batch_end=on_batch_end)
@@ -472,6 +478,21 @@ def test_a_drain_answers_open_calls(engine: Engine) -> None:
     with engine.channel() as late:
         code, _ = error_of(lambda: unary_unary(late, "Echo")(b"", timeout=1))
         assert code in {Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED}
+
+
+def test_a_call_that_follows_the_start_of_a_drain_is_served_by_grpcio(monkeypatch):
+    """Grpcio's own shutdown would cancel it."""
+    monkeypatch.setattr("actcd.net.grpcio.engine.LULL_S", 3.0)
+    engine = Engine("grpcio")
+    try:
+        with engine.channel() as channel:
+            unary_unary(channel, "Echo")(b"", timeout=WAIT_S)
+            draining = asyncio.run_coroutine_threadsafe(engine.listener.drain(WAIT_S), engine.loop)
+            engine.run(asyncio.sleep(0))
+            assert unary_unary(channel, "Echo")(b"late", timeout=WAIT_S) == b"late"
+            assert draining.result(WAIT_S)
+    finally:
+        engine.stop()
 
 
 def test_a_drain_gives_up_after_its_timeout(engine: Engine, channel: grpc.Channel) -> None:

@@ -179,6 +179,7 @@ def test_the_engine_grpcio_uses_the_same_certificates(site: Site) -> None:
         assert "rror" not in site.etcdctl(f"https://127.0.0.1:{port}", *command.split(), certificate=site.root), command
     assert served(site.root)
     assert not served(newer.issue("nobody"))
+    assert not served(newer.issue("longer", common_name="root\0.example"))
 
 
 def test_actcd_and_etcd_verify_each_other(site: Site) -> None:

@@ -1,0 +1,92 @@
+"""What the engine relies on in grpcio's private layer. tests/e2e/installation/test_library_versions.py varies it."""
+
+import socket
+import time
+
+import grpc
+import pytest
+
+from actcd.net.grpcio import internals
+from actcd.net.grpcio.port import GrpcioPort
+from actcd.net.rpc import Code, Limits
+
+WAIT_S = 60
+
+
+@pytest.fixture
+def port():
+    port = GrpcioPort("127.0.0.1:0", Limits())
+    port.start()
+    yield port
+    assert port.queue.poll(0).tag is None
+    port.server.request_call(port.queue, port.queue, "unused")
+    port.server.shutdown(port.queue, "ended")
+    port.server.cancel_all_calls()
+    assert [(each.tag, each.success) for each in (event(port), event(port))] == [("unused", False), ("ended", True)]
+    port.server.destroy()
+
+
+@pytest.fixture
+def channel(port):
+    with grpc.insecure_channel(f"127.0.0.1:{port.number}", [("grpc.enable_http_proxy", 0)]) as channel:
+        yield channel
+
+
+def event(port):
+    return port.queue.poll(time.time() + WAIT_S)
+
+
+def accept(port):
+    assert port.server.request_call(port.queue, port.queue, "call") == 0
+    accepted = event(port)
+    assert (accepted.tag, accepted.success) == ("call", True)
+    return accepted
+
+
+def run(port, call, *operations):
+    assert call.start_server_batch(operations, "batch") == 0
+    ended = event(port)
+    assert ended.tag == "batch"
+    return ended
+
+
+def test_a_call_has_its_context_and_one_batch_answers_and_closes_it(port, channel):
+    response = channel.unary_unary("/a/b").future(b"ping", timeout=3600, metadata=[("t", "x"), ("r-bin", b"\0")])
+    accepted = accept(port)
+    call = accepted.call
+    assert accepted.call_details.method == b"/a/b"
+    assert accepted.call_details.deadline == pytest.approx(time.time() + 3600, abs=2 * WAIT_S)
+    assert {("t", "x"), ("r-bin", b"\0")} <= set(accepted.invocation_metadata)
+    assert call.peer().startswith(b"ipv4:127.0.0.1:")
+    assert b"x509_pem_cert" not in internals.auth_context(call)
+    for message in (b"ping", None):
+        assert run(port, call, internals.receive_message(0)).batch_operations[0].message() == message
+    headers, status = internals.send_headers(None, 0), internals.send_status(None, Code.OK, b"", 0)
+    assert run(port, call, headers, internals.send_message(b"pong", 0), status, internals.receive_close(0)).success
+    assert response.result() == b"pong"
+
+
+def test_a_cancellation_is_reported_when_asked_for_later_and_a_late_response_fails(port, channel):
+    response = channel.unary_unary("/a/b").future(b"")
+    accepted = accept(port)
+    assert accepted.call_details.deadline > internals.NO_DEADLINE_S
+    response.cancel()
+    run(port, accepted.call, internals.receive_close(0))
+    assert not run(port, accepted.call, internals.send_headers(None, 0), internals.send_message(b"", 0)).success
+
+
+def test_buffered_writes_complete_by_themselves_and_a_plain_one_sends_them(port, channel):
+    responses, call = channel.unary_stream("/a/b")(b"", timeout=WAIT_S), accept(port).call
+    run(port, call, internals.send_headers(None, 0))
+    for flags in (internals.BUFFER_HINT, internals.BUFFER_HINT, 0):
+        assert run(port, call, internals.send_message(b"x", flags)).success
+    assert [next(responses) for _ in range(3)] == [b"x"] * 3
+
+
+def test_a_port_listens_before_its_start_and_is_released_without_one():
+    port = GrpcioPort("127.0.0.1:0", Limits())
+    with socket.create_connection(("127.0.0.1", port.number)):
+        with pytest.raises(OSError, match="cannot bind"):
+            GrpcioPort(f"127.0.0.1:{port.number}", Limits())
+        port.close_if_unused()
+    socket.create_server(("127.0.0.1", port.number)).close()
