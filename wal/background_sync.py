@@ -78,6 +78,11 @@ class BackgroundSync:
 
     def watch(self, ended: Callable[[OSError | None], None]) -> None:
         """Let the running loop detect the end of syncs, and call *ended* for each."""
+        if self.name == "linux_uring":
+            # A thread's first request starts its worker in the kernel, which inherits the thread's CPUs. This one syncs
+            # nothing, and precedes `pin-actors`.
+            with suppress(OSError):
+                _works(self, self._context.fileno)
         self.ended = ended
         self._loop = asyncio.get_running_loop()
         self._loop.add_reader(self._context.fileno, self.poll)
