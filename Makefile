@@ -95,6 +95,10 @@ test-extended: compiled ## slow tests, and the other variants of those of test-e
 test-threads: compiled ## test-e2e with a thread for each actor (dispatcher: threads)
 	ACTCD_TEST_DISPATCHER=threads $(PYTEST) $(PARALLEL) 4 --suite=e2e
 
+# ACTCD_TEST_ENGINE=grpcio selects that engine for any other target. Members then serve HTTP on a second port.
+test-grpcio: compiled ## test-e2e in the shape of config/threads-grpcio.yaml
+	ACTCD_TEST_DISPATCHER=threads ACTCD_TEST_ENGINE=grpcio $(PYTEST) $(PARALLEL) 4 --suite=e2e
+
 test-reference: compiled reference ## comparisons and mixed clusters with etcd 3.4 to 3.7
 	$(PYTEST) $(PARALLEL) 4 --suite=reference
 

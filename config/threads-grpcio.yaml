@@ -1,5 +1,5 @@
 # A single member in the classic shape of an actor system: make run CONFIG=config/threads-grpcio.yaml
-# It has the same behavior and data as that of single-node.yaml, whose shape is the default because it is faster.
+# Its data is that of single-node.yaml, whose shape is faster. docs/grpcio.md lists the differences for clients.
 
 # Each Pykka actor has a thread and a queue of its own. By default, the actors of the hot path share one event loop.
 dispatcher: threads
@@ -17,9 +17,14 @@ data-dir: default.etcd
 listen-client-urls: http://127.0.0.1:2379
 advertise-client-urls: http://127.0.0.1:2379
 
-# grpcio serves only gRPC, so the JSON gateway, /metrics and the probes need another port.
+# grpcio serves only gRPC, so the console, the JSON gateway, /metrics and the probes need another port.
 listen-client-http-urls: http://127.0.0.1:2381
 
 # Address for other members, if you add any.
 listen-peer-urls: http://127.0.0.1:2380
 initial-advertise-peer-urls: http://127.0.0.1:2380
+
+# The console at http://127.0.0.1:2381/console; see docs/console.md.
+extensions:
+- actor: "actcd.extensions.console.actor:ConsoleActor"
+  options: {changes: true}

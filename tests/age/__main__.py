@@ -40,7 +40,7 @@ def age(stack, options):
         seats[name].settings |= SETTINGS
     probes = {name: add_probe(stack, seats[name], options.python) for name in NAMES}
     ids, tls = seats.found(NAMES), traffic.trusting(site.authority.pem)
-    targets = [traffic.Target(seats[name].client_port, tls).as_root(PASSWORD) for name in NAMES]
+    targets = [traffic.Target.of(seats[name], tls).as_root(PASSWORD) for name in NAMES]
     traffic.prepare(targets[0])
     churns = [stack.enter_context(Churn(target, 3 * options.seed + at)) for at, target in enumerate(targets)]
     pool, rounds = stack.enter_context(ThreadPoolExecutor(len(churns))), {name: [] for name in NAMES}

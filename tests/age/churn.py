@@ -40,7 +40,7 @@ class Churn(ExitStack):
 
     def _send(self, requests, *, is_open):
         """Return a new connection with a call for each method and message, after all their responses have begun."""
-        link, out = self.target.connect(), [traffic.OPENING]
+        link, out = self.target.connect(for_grpc=True), [traffic.OPENING]
         for number, (method, message) in enumerate(requests):
             timeout = f"{self._chance.randrange(3_600_000, 99_999_999)}{self._chance.choice('mmmSH')}"
             block = traffic.grpc_block(f"/etcdserverpb.{method}", {**self.target.login, "grpc-timeout": timeout})
@@ -87,4 +87,4 @@ class Churn(ExitStack):
     def _end_oddly(self):
         for call in self._chance.sample(ROUTES, 3):
             call.make(self.target, self._chance.choice(traffic.ENDS))
-        traffic.fail_handshakes(self.target.port)
+        traffic.fail_handshakes(self.target.grpc_port)

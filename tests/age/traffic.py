@@ -56,9 +56,15 @@ class Target(NamedTuple):
     port: int
     tls: ssl.SSLContext | None = None
     token: str = ""
+    grpc_port: int = 0
+    """0 if `port` also serves gRPC."""
 
-    def connect(self):
-        link = socket.create_connection(("127.0.0.1", self.port), PATIENCE_S)
+    @classmethod
+    def of(cls, server, tls=None):
+        return cls(server.http_port, tls, grpc_port=server.client_port)
+
+    def connect(self, *, for_grpc=False):
+        link = socket.create_connection(("127.0.0.1", (for_grpc and self.grpc_port) or self.port), PATIENCE_S)
         link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         return link if self.tls is None else self.tls.wrap_socket(link, server_hostname="localhost")
 
@@ -164,7 +170,10 @@ class Call(NamedTuple):
         request = self.protocol(self.path, headers, b"\xff" if end == "bad message" else self.body, self.is_open)
         is_http2 = request.startswith(OPENING)
         impatience = () if self.is_answered else (TimeoutError,)
-        with target.connect() as link, suppress(ConnectionError, ssl.SSLError, *impatience):
+        with (
+            target.connect(for_grpc=self.protocol is grpc) as link,
+            suppress(ConnectionError, ssl.SSLError, *impatience),
+        ):
             link.sendall(request[:-1] if end == "half a request" else request)
             link.settimeout(PATIENCE_S if self.is_answered else 0.05)
             if end == "reset":

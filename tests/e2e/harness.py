@@ -45,6 +45,7 @@ COMMIT_EACH_ENTRY: Final = (("backend-batch-limit", 1),)
 issue 13766). With this setting, there is nothing left for a periodic commit."""
 
 USES_THREADS: Final = os.environ.get("ACTCD_TEST_DISPATCHER") == "threads"
+USES_GRPCIO: Final = os.environ.get("ACTCD_TEST_ENGINE") == "grpcio"
 
 
 class Program(NamedTuple):
@@ -72,11 +73,16 @@ def real_etcd() -> Program:
 def actcd() -> Program:
     """The server under test. ACTCD_E2E_SUBJECT=etcd replaces it by the real etcd.
 
-    ACTCD_TEST_DISPATCHER=threads gives each of its actors a thread.
+    ACTCD_TEST_DISPATCHER=threads gives each of its actors a thread, and ACTCD_TEST_ENGINE=grpcio selects that engine.
     """
     if os.environ.get("ACTCD_E2E_SUBJECT") == "etcd":
         return real_etcd()
-    return on_threads() if USES_THREADS else Program("actcd", ACTCD)
+    program = on_threads() if USES_THREADS else Program("actcd", ACTCD)
+    return with_grpcio(program) if USES_GRPCIO else program
+
+
+def with_grpcio(program: Program) -> Program:
+    return program._replace(settings=(*program.settings, ("engine", "grpcio")))
 
 
 def on_threads() -> Program:
@@ -109,6 +115,7 @@ class Server:
     has_own_session: ClassVar = False
     address = "127.0.0.1"
     peer_scheme = "http"
+    _http_reservation = None
 
     @property
     def endpoint(self) -> str:
@@ -119,6 +126,27 @@ class Server:
     def client_port(self) -> int:
         """Port for clients; restarts keep it."""
         return int(self.client_reservation.getsockname()[1])
+
+    @property
+    def http_port(self) -> int:
+        """Port for pages and the JSON gateway. With grpcio it is a second one, unless the test has chosen such URLs."""
+        settings = {**dict(self.program.settings), **self.settings}
+        if settings.get("engine") != "grpcio" or "listen-client-http-urls" in settings:
+            return self.client_port
+        self._http_reservation = self._http_reservation or reserve_port()
+        return int(self._http_reservation.getsockname()[1])
+
+    @property
+    def http_endpoint(self) -> str:
+        return f"{self.address}:{self.http_port}"
+
+    def chosen_settings(self) -> dict[str, object]:
+        """The settings of the program and the test, and the URL of `http_port`."""
+        chosen = {**dict(self.program.settings), **self.settings}
+        if self.http_port != self.client_port:
+            scheme = "https" if f"https://{self.endpoint}" in str(chosen.get("listen-client-urls")) else "http"
+            chosen["listen-client-http-urls"] = f"{scheme}://{self.http_endpoint}"
+        return chosen
 
     @property
     def peer_port(self) -> int:
@@ -161,8 +189,7 @@ class Server:
             "initial-advertise-peer-urls": self.peer_url,
             "initial-cluster": initial_cluster([self]),
             "log-level": "warn",
-            **dict(self.program.settings),
-            **self.settings,
+            **self.chosen_settings(),
         }
 
     def launch(self) -> Process:
@@ -252,6 +279,8 @@ class Server:
         self.kill()
         self.client_reservation.close()
         self.peer_reservation.close()
+        if self._http_reservation is not None:
+            self._http_reservation.close()
         if self.log_path.exists() and "ACTCD_FAIL_STOP" not in self.environment:
             assert b"call-crashed" not in self.log_path.read_bytes(), self.log_tail(16_000)
 
@@ -266,7 +295,7 @@ class Server:
 
     def page(self, path: str, method: str = "GET", timeout_s: float = 10.0) -> tuple[int, bytes]:
         """Return the status and body of a page; status 0 without an answer."""
-        connection = HTTPConnection(self.address, self.client_port, timeout=timeout_s)
+        connection = HTTPConnection(self.address, self.http_port, timeout=timeout_s)
         try:
             connection.request(method, path)
             answer = connection.getresponse()

@@ -28,7 +28,7 @@ class Seat(Server):
 
     def config(self):
         own = {"name": self.name, "data-dir": str(self.data_dir), "listen-client-urls": f"http://{self.endpoint}"}
-        return {**own, "log-level": "info", **dict(self.program.settings), **self.settings}
+        return {**own, "log-level": "info", **self.chosen_settings()}
 
     def wipe(self):
         self.kill()

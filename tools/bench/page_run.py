@@ -23,6 +23,7 @@ class PageRow(NamedTuple):
     """Begins the names of the figures on the page."""
 
 
+_GRPCIO: Final = "dispatcher: threads, pin-actors, engine: grpcio, "
 _LOADS: Final = {row.name: row for row in (*rows(), *overload.rows())}
 ROWS: Final[Mapping[str, PageRow]] = {
     "cluster": PageRow(cloud.row()),
@@ -35,9 +36,11 @@ ROWS: Final[Mapping[str, PageRow]] = {
     "memory": PageRow(_LOADS["restart with 100,000 keys"], "^memory"),
     "threads": PageRow(_LOADS["put, 100 clients"], program=rounds.threads, prefix="dispatcher: threads, "),
     "pinned": PageRow(_LOADS["put, 100 clients"], program=rounds.pinned, prefix="dispatcher: threads, pin-actors, "),
-    "grpcio": PageRow(
-        _LOADS["put, 100 clients"], program=rounds.grpcio, prefix="dispatcher: threads, pin-actors, engine: grpcio, "
+    "grpcio": PageRow(_LOADS["put, 100 clients"], program=rounds.grpcio, prefix=_GRPCIO),
+    "grpcio-ranges": PageRow(
+        _LOADS["linearizable range of one key, 100 clients"], program=rounds.grpcio, prefix=_GRPCIO
     ),
+    "grpcio-watch": PageRow(_LOADS["watch"], program=rounds.grpcio, prefix=_GRPCIO),
 }
 """The rows of the page. A row or figure is never removed because of its result."""
 

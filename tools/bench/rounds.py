@@ -8,13 +8,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-import grpc
-
 from actcd.daemon.process.compiled import ROOT, library_path
-from actcd.override import override
 from tests.e2e import releases
 from tests.e2e.harness import Program, Server, actcd, on_threads, real_etcd, running
-from tools.bench import h2load, load, report
+from tools.bench import h2load, report
 from tools.bench.rows import Bench, Row
 from tools.bench.steal_time import noting_steal_time
 
@@ -48,19 +45,6 @@ def etcd() -> Program:
 PROGRAMS = {"actcd": actcd, "plain": plain, "threads": threads, "pinned": pinned, "grpcio": grpcio, "etcd": etcd}
 
 
-class AnyEngine(Server):
-    """A server whose port may serve only gRPC."""
-
-    @override
-    def is_ready(self) -> bool:
-        if self.config().get("engine") != "grpcio":
-            return super().is_ready()
-        try:
-            return load.revision(self.endpoint) > 0
-        except grpc.RpcError:
-            return False
-
-
 def measure(plan: Mapping[Program, Sequence[Row]], rounds: int, seconds: float) -> report.Figures:
     """Run each program's rows in each round. The order of the programs alternates."""
     h2load.require()
@@ -82,7 +66,7 @@ def _round(plan: Mapping[Program, Sequence[Row]], seconds: float) -> Iterator[tu
         benches = {}
         for program in plan:
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=report.RESULTS_DIRECTORY))).resolve()
-            server = stack.enter_context(running(AnyEngine(program, directory / "server")))
+            server = stack.enter_context(running(Server(program, directory / "server")))
             benches[program] = Bench(server, seconds, directory)
         for row in max(plan.values(), key=len):
             for program, bench in benches.items():

@@ -66,6 +66,7 @@ PARTS: Final = (
     Part("fuzz-requests", "fuzz-requests", 2, ("SEEDS", 6)),
     Part("fuzz-wire", "fuzz-wire", 2, ("EXAMPLES", 2000)),
     Part("threads", "test-threads", 2),
+    Part("grpcio", "test-grpcio", 2),
     Part("reference", "test-reference", 2, needs=ETCD),
     Part("extended", "test-extended", 2),
     Part("programs", "test-programs", 2, needs=ETCD + KUBERNETES),

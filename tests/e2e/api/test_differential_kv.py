@@ -16,7 +16,7 @@ from actcd.proto import kv_pb2, rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.conftest import MakeServer
 from tests.e2e.differential import Failure, Outcome, Twins, outcome, seeds
-from tests.e2e.harness import SHORT_TIMEOUTS, Server, on_threads, real_etcd
+from tests.e2e.harness import SHORT_TIMEOUTS, Server, on_threads, real_etcd, with_grpcio
 from tests.e2e.kv_requests import LEASE_IDS, ODD_LEASE_IDS, RequestMaker
 from tests.support.samples import sampled
 
@@ -160,9 +160,10 @@ def test_random_requests_get_etcds_answers(pair: tuple[Server, Server], seed: in
         conversation.compare_everything()
 
 
-@pytest.mark.extended
-def test_random_requests_get_etcds_answers_from_actors_on_threads(make_server: MakeServer) -> None:
-    servers = [make_server(program, settings=SHORT_TIMEOUTS) for program in (on_threads(), real_etcd())]
+@pytest.mark.parametrize("engine", sampled(["native", "grpcio"], "grpcio"))
+def test_random_requests_get_etcds_answers_from_actors_on_threads(make_server: MakeServer, engine: str) -> None:
+    subject = with_grpcio(on_threads()) if engine == "grpcio" else on_threads()
+    servers = [make_server(program, settings=SHORT_TIMEOUTS) for program in (subject, real_etcd())]
     with twins_of(servers[0], servers[1], "threads") as twins:
         conversation = Conversation(twins, 3)
         conversation.run(REQUEST_COUNT // 3)

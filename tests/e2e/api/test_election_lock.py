@@ -53,7 +53,7 @@ def sides(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, Side]]
             program = real_etcd() if kind == "etcd" else actcd()
             server = Server(program, tmp_path_factory.mktemp(kind), {**SHORT_TIMEOUTS, **settings})
             stack.callback(server.close)
-            server.launch()  # not start(), which needs /health; grpcio does not serve it
+            server.launch()
             channel = stack.enter_context(grpc.insecure_channel(server.endpoint, options=CHANNEL_OPTIONS))
             made[kind] = Side(server, channel)
         for side in made.values():
@@ -231,7 +231,7 @@ def text(value: bytes) -> str:
 
 def gateway_story(side: Side) -> list[object]:
     """An election and a lock over HTTP, with a waiter that disconnects."""
-    port = side.server.client_port
+    port = side.server.http_port
     side.grant(47)
     told: list[object] = [post(port, "/v3/election/campaign", {"name": text(b"g"), "lease": "47", "value": text(b"v")})]
     told.append(post(port, "/v3/election/leader", {"name": text(b"g")}))

@@ -58,7 +58,7 @@ class Http2:
 @pytest.fixture(scope="module")
 def target(tmp_path_factory):
     with running(Server(actcd(), tmp_path_factory.mktemp("open"), {"enable-grpc-gateway": True})) as server:
-        yield Target(server.client_port)
+        yield Target.of(server)
 
 
 @pytest.fixture(params=[Http1, Http2])

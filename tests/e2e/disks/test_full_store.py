@@ -10,7 +10,7 @@ import pytest
 
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.auth_client import CHEAP, AuthClient
-from tests.e2e.client import CALL_TIMEOUT_S, connect
+from tests.e2e.client import connect
 from tests.e2e.cluster import cluster_of
 from tests.e2e.harness import Server, actcd, real_etcd, running
 
@@ -69,8 +69,7 @@ def test_a_full_store_accepts_writes_after_a_defragmentation(
     """The store accepts writes at once, and is as small as its content, as in etcd."""
     server = Server(program(), tmp_path, {**QUOTA, **settings})
     with closing(server), connect(server.endpoint) as stubs:
-        server.launch()  # not start(), which needs /health; grpcio does not serve it
-        stubs.kv.Range(pb.RangeRequest(key=b"up"), wait_for_ready=True, timeout=CALL_TIMEOUT_S)
+        server.start()
         client = AuthClient(server, stubs)
         fill(client)
         assert make_room(client) < IN_USE_BYTES_MAX

@@ -26,7 +26,7 @@ from actcd.actors.wal import WalActor
 from actcd.daemon.embed import Cluster, ConfigError, ManagedServer, Node, NodeError, StartError
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.harness import USES_THREADS, wait_for
+from tests.e2e.harness import actcd, wait_for
 from tests.support.linux import needs_linux
 
 if TYPE_CHECKING:
@@ -38,16 +38,16 @@ pytestmark = pytest.mark.e2e
 
 
 @pytest.fixture(autouse=True)
-def chosen_dispatcher(monkeypatch):
-    """Let ACTCD_TEST_DISPATCHER apply to embedded members, too. Those of actcd.testing need one loop."""
+def chosen_shape(monkeypatch):
+    """Let the chosen dispatcher and engine apply to embedded members, too. Those of actcd.testing keep the defaults."""
     create = Node.__init__
 
-    def create_on_threads(node, *arguments, settings=None, **options):
-        added = {} if isinstance(node, testing.Node) else {"dispatcher": "threads"}
+    def create_as_chosen(node, *arguments, settings=None, **options):
+        added = {} if isinstance(node, testing.Node) else dict(actcd().settings)
         create(node, *arguments, settings={**added, **(settings or {})}, **options)
 
-    if USES_THREADS:
-        monkeypatch.setattr(Node, "__init__", create_on_threads)
+    if actcd().settings:
+        monkeypatch.setattr(Node, "__init__", create_as_chosen)
 
 
 def put(endpoint: str, key: bytes) -> int:

@@ -1,38 +1,157 @@
-"""The member of `make run CONFIG=config/threads-grpcio.yaml`, on free ports."""
+"""Members in the shape of config/threads-grpcio.yaml. `make test-grpcio` runs the whole suite e2e in it."""
 
+import asyncio
+import gc
+import json
+import socket
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from pathlib import Path
 
+import grpc
 import pytest
 import yaml
 
-from actcd import Client
-from tests.e2e.harness import ROOT, Server, actcd, reserve_port
+from actcd import AsyncClient, Client, Node
+from actcd.actors.serve.actor import ServeActor
+from actcd.daemon.embed import NodeError
+from actcd.net.grpcio.calls import GrpcioCall
+from actcd.net.grpcio.port import GrpcioPort
+from actcd.proto.rpc_pb2 import PutRequest
+from tests.age.traffic import fail_handshakes
+from tests.e2e.client import connect
+from tests.e2e.forked import run_command
+from tests.e2e.harness import ROOT, Server, on_threads, reserve_port, running, wait_for, with_grpcio
+from tests.support.pki import Authority
 from tools import single
 
 pytestmark = pytest.mark.e2e
 
+FILE = ROOT / "config" / "threads-grpcio.yaml"
+SHAPE = with_grpcio(on_threads())
+
+
+def log_of(server):
+    return [json.loads(line) for line in server.log_path.read_text().splitlines()]
+
 
 def test_a_member_with_threads_and_grpcio_serves_and_keeps_its_writes_through_a_kill(tmp_path):
-    server, text = Server(actcd(), tmp_path), (ROOT / "config" / "threads-grpcio.yaml").read_text()
-    with reserve_port() as http:
-        ports = {2379: server.endpoint.rpartition(":")[2], 2380: server.peer_port, 2381: http.getsockname()[1]}
-        for default, free in ports.items():
-            text = text.replace(f":{default}\n", f":{free}\n")
-        server.settings = yaml.safe_load(text) | {"name": server.name, "data-dir": str(server.data_dir)}
-        assert (server.settings["dispatcher"], server.settings["engine"]) == ("threads", "grpcio")
-        with closing(server), Client(server.endpoint, timeout=60, connect_timeout=60) as client:
-            server.launch()  # start() would wait for the JSON gateway at the port of grpcio
-            with client.watch("k") as changes:
-                client.put("k", "v")
-                assert changes.next(timeout=60).text == "v"
-            server.kill()
-            server.launch()
-            assert client.get("k").text == "v"
+    server = Server(SHAPE, tmp_path, yaml.safe_load(FILE.read_text()))
+    assert dict(SHAPE.settings).items() <= server.settings.items()
+    server.settings = {name: value for name, value in server.settings.items() if not name.endswith(("urls", "dir"))}
+    server.name = server.settings["name"]
+    with running(server), Client(server.endpoint, timeout=60, connect_timeout=60) as client:
+        with client.watch("k") as changes:
+            client.put("k", "v")
+            assert changes.next(timeout=60).text == "v"
+        server.kill()
+        server.start()
+        assert client.get("k").text == "v"
+        wait_for(lambda: server.page("/console/")[0] == 200, 60, "the console is served")
 
 
-def test_the_first_steps_name_a_console_only_where_it_is_served(tmp_path):
-    file = ROOT / "config" / "threads-grpcio.yaml"
-    assert "/console" not in single.first_steps(1, str(file))
-    with_console = tmp_path / "config.yaml"
-    with_console.write_text(f"{file.read_text()}extensions:\n- actor: actcd.extensions.console.actor:ConsoleActor\n")
-    assert "http://127.0.0.1:2381/console " in single.first_steps(1, str(with_console))
+@pytest.mark.parametrize("removed", ["", "extensions", "listen-client-http-urls"])
+def test_the_first_steps_and_the_check_say_whether_there_is_http(tmp_path, removed):
+    settings, file = yaml.safe_load(FILE.read_text()), tmp_path / "config.yaml"
+    file.write_text(json.dumps({name: value for name, value in settings.items() if name != removed}))
+    consoles = [word for word in single.first_steps(1, str(file)).split() if word.endswith("/console")]
+    assert consoles == ([] if removed else ["http://127.0.0.1:2381/console"])
+    checked = run_command(["check-config", str(file)], {})
+    assert checked.returncode == 0, checked
+    assert ("serves no HTTP" in checked.stdout + checked.stderr) == (removed == "listen-client-http-urls")
+
+
+def test_a_burst_at_two_listeners_succeeds_without_an_error_in_the_log(tmp_path):
+    async def burst(endpoint):
+        async with AsyncClient(endpoint, timeout=100) as client:
+            await asyncio.gather(*(client.put(f"{endpoint}/{number}", "v") for number in range(4000)))
+            return await client.count(prefix=endpoint)
+
+    server, second = Server(SHAPE, tmp_path), reserve_port()
+    endpoints = server.endpoint, f"127.0.0.1:{second.getsockname()[1]}"
+    server.settings = {"listen-client-urls": ",".join(f"http://{each}" for each in endpoints), "log-level": "error"}
+    with second, running(server):
+        assert [asyncio.run(burst(each)) for each in endpoints] == [4000, 4000]
+    assert not log_of(server)
+
+
+def test_a_graceful_stop_answers_each_write_that_it_applies(make_server):
+    server, answered = make_server(SHAPE), []
+
+    def write(stubs):
+        try:
+            while True:
+                answered.append(stubs.kv.Put(PutRequest(key=b"k"), timeout=60))
+        except grpc.RpcError as error:
+            return error.code().name
+
+    with connect(server.endpoint) as stubs, ThreadPoolExecutor(50) as pool:
+        ends = pool.map(write, [stubs] * 50)
+        try:
+            wait_for(lambda: len(answered) > 500, 60, "the clients write")
+        finally:
+            server.stop()
+        # A client that the system suspends during the lull may still cross the GOAWAY.
+        assert set(ends) <= {"UNAVAILABLE", "CANCELLED"}
+    server.start()
+    with Client(server.endpoint) as client:
+        assert client.get("k").version == len(answered)
+
+
+@pytest.mark.parametrize("kind", ["tcp", "unix"])
+def test_an_address_in_use_prevents_the_start_and_stays_with_its_owner(tmp_path, kind):
+    family, address = (socket.AF_INET, ("127.0.0.1", 0)) if kind == "tcp" else (socket.AF_UNIX, f"{tmp_path}/s")
+    with socket.create_server(address, family=family) as taken, closing(Server(SHAPE, tmp_path)) as server:
+        url = f"http://127.0.0.1:{taken.getsockname()[1]}" if kind == "tcp" else f"unix://{address}"
+        server.settings = {"listen-client-urls": f"http://{server.endpoint},{url}", "log-level": "info"}
+        assert server.launch().wait(60) == 1
+        assert f"cannot listen on {url}: Address already in use" in log_of(server)[-1]["error"]
+        assert "ready to serve" not in server.log_path.read_text()
+        assert kind == "tcp" or Path(address).exists()
+
+
+def test_failed_handshakes_leave_the_log_in_json(tmp_path):
+    server, issued, port = Server(SHAPE, tmp_path), Authority(tmp_path / "pki").issue("member"), reserve_port()
+    server.settings = {
+        "listen-client-urls": f"http://{server.endpoint},https://127.0.0.1:{port.getsockname()[1]}",
+        "client-transport-security": {"cert-file": str(issued.pem), "key-file": str(issued.key)},
+        "log-level": "info",
+    }
+    with port, running(server):
+        fail_handshakes(port.getsockname()[1])
+        server.stop()
+    assert log_of(server)[-1]["msg"] == "stopped"
+
+
+def test_a_grpcio_without_a_private_name_prevents_only_its_own_engine(tmp_path):
+    (tmp_path / "sitecustomize.py").write_text("from grpc._cython import cygrpc\ncygrpc.CallDetails = object")
+    with closing(Server(SHAPE, tmp_path, environment={"PYTHONPATH": str(tmp_path)})) as server:
+        assert server.launch().wait(60) == 1
+        assert "private names that the installed grpcio lacks" in log_of(server)[-1]["error"]
+        server.settings = {"engine": "native"}
+        server.start()
+
+
+@pytest.mark.parametrize("end", ["stop", "crash"])
+def test_an_embedded_node_leaves_no_thread_port_or_call(end, monkeypatch):
+    def left():
+        gc.collect()
+        objects = [each for each in gc.get_objects() if issubclass(type(each), GrpcioPort | GrpcioCall)]
+        return {id(each) for each in objects} | {each for each in threading.enumerate() if each.name == "grpcio"}
+
+    before, node = left(), Node(settings=dict(SHAPE.settings))
+    node.start()
+    host, _, port = node.endpoint.partition(":")
+    with Client(node.endpoint) as client, client.watch("k"), socket.create_connection((host, port)):
+        assert len(left() - before) >= 3
+        if end == "crash":
+            monkeypatch.setattr(ServeActor, "_tick", lambda *_: 1 / 0)
+            assert node.wait_until_stopped(60)
+            with pytest.raises(NodeError):
+                node.close()
+        else:
+            node.close()
+    del node
+    wait_for(lambda: not left() - before, 60, "everything is freed")
+    socket.create_server((host, int(port))).close()

@@ -220,8 +220,7 @@ def test_a_slow_snapshot_is_consistent(tmp_path: Path, engine: str) -> None:
     engine_setting = {"engine": engine} if actcd().name == "actcd" else {}
     server = Server(actcd(), tmp_path / "actcd", {**SHORT_TIMEOUTS, **engine_setting})
     with closing(server), connect(server.endpoint) as client:
-        server.launch()  # not start(), which needs /health; grpcio does not serve it
-        client.kv.Range(RangeRequest(key=b"k"), timeout=CALL_TIMEOUT_S, wait_for_ready=True)
+        server.start()
         for hundred in range(0, 1000, 100):
             requests = [PutRequest(key=b"k%d" % number, value=value) for number in range(hundred, hundred + 100)]
             for put in [client.kv.Put.future(request) for request in requests]:

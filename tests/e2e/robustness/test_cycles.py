@@ -4,7 +4,6 @@ Only a full collection frees old cycles, and a member avoids those (daemon/proce
 objects on the cycles. They must appear in each of three rounds, because imports leave cycles once.
 """
 
-import re
 import socket
 from contextlib import ExitStack, suppress
 from functools import partial
@@ -25,8 +24,6 @@ pytestmark = [pytest.mark.e2e, pytest.mark.long, pytest.mark.timeout(900)]
 
 OTHERS = [Call(traffic.page, path) for path in (*PAGES, "/busy")]
 OTHERS += [Call(traffic.grpc, f"/age.Busy/{name}") for name in ("Refuse", "Greet", "Unknown")]
-IN_GRPCIO = re.compile(r"__pyx_scope_struct_\d+__find_method_handler|cython_function_or_method")
-"""A closure within grpcio. It is garbage before its call begins, so collections of young objects free it."""
 
 
 @pytest.fixture
@@ -41,7 +38,7 @@ def assert_no_garbage(probes, action):
     rounds = []
     for _ in range(3):
         action()
-        rounds.append({name for probe in probes for name in probe("garbage") if not IN_GRPCIO.fullmatch(name)})
+        rounds.append({name for probe in probes for name in probe("garbage")})
         if not set.intersection(*rounds):
             return
     pytest.fail(f"cycles of {sorted(rounds[-1])}")
@@ -96,7 +93,7 @@ def test_every_route_ended_in_every_way(mode, stack, tmp_path):
     def drive(ends=ENDS):
         for call in ROUTES + OTHERS:
             for end in ends:
-                call.make(http._replace(port=grpc_port) if call.protocol is traffic.grpc else http, end)
+                call.make(http._replace(grpc_port=grpc_port), end)
         wait_until_idle(http)
 
     drive(["answer"])
@@ -107,7 +104,7 @@ def test_every_route_ended_in_every_way(mode, stack, tmp_path):
 @pytest.mark.parametrize("flag", sampled(["--namespace=n/", "--experimental-leasing-prefix=own/"], "--namespace=n/"))
 def test_the_proxy(flag, stack, tmp_path):
     server = stack.enter_context(running(Server(actcd(), tmp_path, {"enable-grpc-gateway": True})))
-    traffic.prepare(Target(server.client_port))
+    traffic.prepare(Target.of(server))
     proxy = GrpcProxy(actcd_proxy(), tmp_path / "proxy", behind=[server.endpoint], flags=[flag])
     probe = add_probe(stack, proxy)
     target = Target(stack.enter_context(running(proxy)).client_port)
@@ -124,7 +121,7 @@ def test_the_proxy(flag, stack, tmp_path):
 @pytest.mark.extended
 def test_json_clients_of_the_proxy(stack, tmp_path):
     server = stack.enter_context(running(Server(actcd(), tmp_path)))
-    traffic.prepare(Target(server.client_port))
+    traffic.prepare(Target.of(server))
     proxy = Server(actcd(), tmp_path / "proxy", {"proxy": "on", "initial-cluster": server.config()["initial-cluster"]})
     probe = add_probe(stack, proxy)
     target = Target(stack.enter_context(running(proxy)).client_port)
@@ -167,7 +164,7 @@ def test_handshakes_elections_and_dead_peers(stack, tmp_path):
         seats[name].settings["enable-grpc-gateway"] = True
     probes = [add_probe(stack, seats[name]) for name in "ab"]
     ids, tls = seats.found(), traffic.trusting(site.authority.pem)
-    targets = {name: Target(seats[name].client_port, tls).as_root(PASSWORD) for name in "ab"}
+    targets = {name: Target.of(seats[name], tls).as_root(PASSWORD) for name in "ab"}
 
     def leads(name):
         for target in targets.values():

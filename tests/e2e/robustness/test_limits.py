@@ -42,10 +42,7 @@ def limited(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFac
     """A server with small limits."""
     server = Server(actcd(), tmp_path_factory.mktemp("limits"), {**LIMITS, "engine": request.param})
     try:
-        server.launch()  # not start(), which needs /health; grpcio does not serve it
-        with grpc.insecure_channel(server.endpoint, options=CHANNEL_OPTIONS) as channel:
-            up = rpc_pb2.RangeRequest(key=b"up")
-            stubs(channel).kv.Range(up, wait_for_ready=True, timeout=CALL_TIMEOUT_S)
+        server.start()
         yield server
     finally:
         server.close()

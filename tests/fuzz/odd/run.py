@@ -15,10 +15,6 @@ KINDS = ["grpc"] * 5 + ["json", "page"] * 4 + ["websocket", "console"] * 2
 
 
 class Member(Server):
-    """Has its pages and the gateway on `http_port`, because grpcio's port serves no HTTP."""
-
-    http_port = 0
-
     def page(self, path, method="GET", timeout_s=10.0):
         return wire.http(self.http_port, path, timeout_s=timeout_s, method=method)
 
@@ -84,12 +80,9 @@ def tidy(member, sender, *, has_auth):
 def run(mode, seed, count, folder):
     """Send *count* requests, and restart the member. Return the number of successful requests by kind."""
     with ExitStack() as stack:
-        closed, metrics, http = (stack.enter_context(reserve_port()).getsockname()[1] for _ in range(3))
+        closed, metrics = (stack.enter_context(reserve_port()).getsockname()[1] for _ in range(2))
         urls = {"listen-metrics-urls": f"http://127.0.0.1:{metrics}"}
-        if mode == "grpcio":
-            urls["listen-client-http-urls"] = f"http://127.0.0.1:{http}"
         member = front = Member(actcd(), folder / "member", settings(mode, seed, folder) | urls)
-        member.http_port = http if mode == "grpcio" else member.client_port
         stack.enter_context(running(member))
         kinds, ports = KINDS, [member.http_port, member.peer_port] * 2 + [metrics]
         if mode in PROXY_FLAGS:

@@ -133,7 +133,13 @@ func StartEtcd(cfg *Config) (*Etcd, error) {
 		return nil, err
 	}
 	defer log.Close()
-	process := exec.Command(command, cfg.flags()...)
+	flags := cfg.flags()
+	for _, name := range []string{"dispatcher", "engine"} {
+		if value := os.Getenv("ACTCD_TEST_" + strings.ToUpper(name)); value != "" {
+			flags = append(flags, "--"+name+"="+value)
+		}
+	}
+	process := exec.Command(command, flags...)
 	process.Env = append(os.Environ(), "NOTIFY_SOCKET="+address.Name)
 	process.Stdout, process.Stderr = log, log
 	process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

@@ -1,10 +1,9 @@
-"""The contract with Pykka holds for the oldest and the newest version that pyproject.toml allows."""
+"""The contracts with Pykka and grpcio hold for the oldest and the newest version that pyproject.toml allows."""
 
 import os
 import subprocess
 import sys
 import tomllib
-from pathlib import Path
 
 import pytest
 
@@ -13,18 +12,30 @@ from tests.e2e.installation.installer import uv
 
 pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.long]
 
+TESTS = {
+    "pykka": ("e2e/extensions/test_pykka_contract.py", "e2e/extensions/test_cooperation.py"),
+    "grpc": (
+        "contracts/test_grpcio_internals.py",
+        "e2e/api/test_engine_conformance.py",
+        "e2e/installation/test_threads_grpcio.py",
+        "e2e/security/test_tls.py::test_the_engine_grpcio_uses_the_same_certificates",
+    ),
+}
 
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("module", TESTS)
 @pytest.mark.parametrize("resolution", ["lowest", "highest"])
-def test_the_contract_holds(resolution, tmp_path):
+def test_the_contract_holds(module, resolution, tmp_path):
     dependencies = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
-    (pykka,) = (each for each in dependencies if each.startswith("pykka"))
+    (requirement,) = (each for each in dependencies if each.startswith(module))
     options = ("--python", sys.executable, "--target", str(tmp_path), "--no-deps", "--resolution", resolution)
-    installed = uv("pip", "install", *options, pykka)
+    installed = uv("pip", "install", *options, requirement)
     assert installed.returncode == 0, installed.stderr
-    files = [str(Path(__file__).with_name(name)) for name in ("test_pykka_contract.py", "test_cooperation.py")]
+    files = [f"tests/{name}" for name in TESTS[module]]
     program = f"""
-import pykka, pytest, sys
-assert pykka.__file__.startswith({str(tmp_path)!r})
+import {module}, pytest, sys
+assert {module}.__file__.startswith({str(tmp_path)!r})
 sys.exit(pytest.main(["-q", "-p", "no:cacheprovider", *{files}]))
 """
     environment = {**os.environ, "PYTHONPATH": str(tmp_path)}
