@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import sys
+import textwrap
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -74,7 +75,7 @@ _PROGRAMS = {
 _COMMANDS = {
     "completion": "`actcd completion`, which completes the name `actcd`; PowerShell is refused",
     "options": "only under the name `etcdctl`",
-    "version": "`actcd version`",
+    "version": WORKS,
 }
 """Commands of etcdctl and etcdutl that cli/image/programs.py handles."""
 _FLAGS = {
@@ -207,9 +208,9 @@ def _client_commands() -> dict[str, Command]:
 
 
 def command_rows(names: Iterable[str]) -> list[Row]:
-    """Return each command of etcdctl, and our command of the same name if there is one."""
+    """Return each command of etcdctl, and whether actcd has one of the same name."""
     top = _client_commands()
-    return [(name, _COMMANDS.get(name) or (f"`actcd {name}`" if _declared(name, top) else ETCDCTL)) for name in names]
+    return [(name, _COMMANDS.get(name) or (WORKS if _declared(name, top) else ETCDCTL)) for name in names]
 
 
 def _flag_state(flag: str, options: Iterable[Option[Any]]) -> str:
@@ -252,6 +253,31 @@ SECTIONS: tuple[tuple[str, str, str, Callable[[Any], list[Row]]], ...] = (
 )
 
 
+def _listed(names: Iterable[str]) -> str:
+    """Return *names* as code. The flags of one command follow its name together."""
+    flags_of: dict[str, str] = {}
+    for name in names:
+        command, dashes, flag = name.partition(" --")
+        flags_of[command] = flags_of.get(command, "") + dashes + flag
+    return ", ".join(f"`{command}{flags}`" for command, flags in flags_of.items())
+
+
+def section(title: str, what: str, rows: Iterable[Row]) -> str:
+    """Return a table with a row for each kind of difference, and then the names that simply work."""
+    names_by_state: dict[str, list[str]] = {}
+    for name, state in rows:
+        names_by_state.setdefault(state, []).append(name)
+    working = names_by_state.pop(WORKS, [])
+    text = f"\n## {title}\n"
+    if names_by_state:
+        text += f"\n| {what} | state |\n| --- | --- |\n"
+        text += "".join(f"| {_listed(names)} | {state} |\n" for state, names in names_by_state.items())
+    if working:
+        sentence = f"{'The others' if names_by_state else 'All'} work: {_listed(working)}."
+        text += f"\n{textwrap.fill(sentence, 160, break_long_words=False, break_on_hyphens=False)}\n"
+    return text
+
+
 def page() -> str:
     etcd: dict[str, Any] = json.loads(ETCD.read_text())
     tables = [(title, what, rows(etcd[key])) for key, title, what, rows in SECTIONS]
@@ -263,18 +289,17 @@ def page() -> str:
         f"Of that release's RPCs, {', '.join(f'`{name}`' for name in missing_rpcs)} are missing.\n\n"
         if missing_rpcs
         else "All RPCs of that release work.\n\n",
-        "A range with `keys_only` has the keys' leases, as up to etcd 3.6; 3.7 omits them.\n\n",
+        "A range with `keys_only` has the keys' leases, as up to etcd 3.6; 3.7 omits them.\n",
+        "Some [defaults and behaviours](operating.md#differences-from-etcd) differ, too.\n\n",
         "| | in etcd | work in actcd | present, without effect | missing |\n| --- | --- | --- | --- | --- |\n",
     ]
     for title, _, rows in tables:
-        missing = [name for name, state in rows if state.startswith((NOT_YET, ETCDCTL))]
-        shown = ", ".join(f"`{name}`" for name in missing) or "nothing"
+        missing_count = sum(state.startswith((NOT_YET, ETCDCTL)) for _, state in rows)
         idle_count = sum(state.startswith((WITHOUT_EFFECT, ALWAYS)) for _, state in rows)
-        parts.append(f"| {title} | {len(rows)} | {len(rows) - len(missing) - idle_count} | {idle_count} | {shown} |\n")
+        working_count = len(rows) - missing_count - idle_count
+        parts.append(f"| {title} | {len(rows)} | {working_count} | {idle_count} | {missing_count} |\n")
     parts.append(_SYNTAX)
-    for title, what, rows in tables:
-        parts.append(f"\n## {title}\n\n| {what} | state |\n| --- | --- |\n")
-        parts.extend(f"| `{name}` | {state} |\n" for name, state in rows)
+    parts.extend(section(*table) for table in tables)
     return "".join(parts)
 
 

@@ -4,12 +4,19 @@ from __future__ import annotations
 
 import json
 
-from tools.genfeatures import ETCD, ETCDCTL, NOT_YET, PAGE, SECTIONS, page
+from tools.genfeatures import ETCD, ETCDCTL, NOT_YET, PAGE, SECTIONS, WORKS, page, section
 
 
 def test_the_page_is_fresh() -> None:
     """An outdated table would promise removed features, or lack new ones."""
     assert PAGE.read_text() == page(), "run: python tools/genfeatures.py"
+
+
+def test_a_section_has_each_difference_once_and_then_the_names_that_work():
+    rows = [("get --a", WORKS), ("get --b", NOT_YET), ("get --c", WORKS), ("put", NOT_YET), ("--d", WORKS)]
+    assert section("Flags", "flag", rows).endswith(
+        "| --- |\n| `get --b`, `put` | not yet |\n\nThe others work: `get --a --c`, `--d`.\n"
+    )
 
 
 def test_every_flag_of_etcdctl_and_etcdutl_is_accepted_or_its_command_is_refused():
