@@ -69,25 +69,28 @@ def _losses(figures: Iterable[Figure]) -> Mapping[Topic, Sequence[Figure]]:
     return dict(sorted(groups.items(), key=lambda group: group[0] not in TOPICS))
 
 
-def _rate(figure: Figure, noun: str) -> str:
-    comparison = f" ({figure.factor:.1f} times etcd's throughput)" if figure.winner else ""
-    return f"{round(statistics.median(figure.actcd), -3):,.0f} {noun} per second{comparison}"
-
-
 def _summary(speed: Results, losses: Iterable[Topic]) -> str:
+    """Return the table of the headline figures, their conditions, and the topics in which etcd is ahead."""
     by_name = {figure.name: figure for figure in speed.figures}
     sync_ms = cloud.SYNCS_MS[0]
-    lone, puts = by_name[cloud.LONE_PUT.format(sync_ms)], by_name[cloud.PUTS.format(sync_ms)]
+    puts = by_name[cloud.PUTS.format(sync_ms)]
+    headlines = {
+        "puts per second, 1,000 clients": puts,
+        "linearizable reads per second, 1,000 clients": by_name[cloud.READS],
+        "latency of a single put, in ms": by_name[cloud.LONE_PUT.format(sync_ms)],
+    }
     conditions = speed.rows[puts.row]
+    rows = [
+        [f"three members, TLS, {sync_ms} ms per fsync", "actcd", f"etcd {conditions.etcd}"],
+        ["---", "---:", "---:"],
+        *([title, _median(each.actcd), _median(each.etcd)] for title, each in headlines.items()),
+    ]
     text = (
-        f"With 1,000 clients, three members serve {_rate(puts, 'puts')} or {_rate(by_name[cloud.READS], 'reads')}, "
-        f"using TLS and {sync_ms} ms per fsync. The latency of a single put is "
-        f"{statistics.median(lone.actcd):.1f} ms, against {statistics.median(lone.etcd):.1f} ms "
-        f"with etcd {conditions.etcd}. All servers and clients shared {conditions.processors} CPUs. "
+        f"{_markdown(rows)}\n\nAll servers and clients shared {conditions.processors} CPUs. "
         f"etcd can use more, but no run had more than {max(each.processors for each in speed.rows.values())}."
     )
     listed = " and ".join(", ".join(topic.title for topic in losses).rsplit(", ", 1))
-    return f"{text} etcd is ahead in {listed}." if listed else text
+    return f"{text}\netcd is ahead in {listed}." if listed else text
 
 
 def _list(losses: Mapping[Topic, Sequence[Figure]]) -> str:
@@ -140,19 +143,15 @@ def _floors(speed: Results) -> str:
 
 
 def _conditions(results: Results) -> str:
-    """Return a list with one item for all rows that were measured under the same conditions."""
+    """Return a table with one line for all rows that were measured under the same conditions."""
     groups: dict[Conditions, list[str]] = {}
     for row, conditions in results.rows.items():
-        groups.setdefault(conditions._replace(stolen_share=0), []).append(row)
-    lines = []
+        groups.setdefault(conditions._replace(date="", stolen_share=0), []).append(row)
+    lines = [["rows", "rounds", "actcd", "etcd", "machine"], ["---"] * 5]
     for each, rows in groups.items():
-        stolen = max(results.rows[row].stolen_share for row in rows)
-        lines.append(
-            f"- {', '.join(f'`{row}`' for row in rows)}: {each.rounds} round{'s' if each.rounds > 1 else ''} of actcd "
-            f"{each.actcd} and etcd {each.etcd} on {each.date}, on {each.processors} CPUs ({each.machine})."
-            + (f" The host withheld up to {stolen * 100:.0f} % of the CPU time." if stolen else "")
-        )
-    return "\n".join(lines)
+        names = ", ".join(f"`{row}`" for row in rows)
+        lines.append([names, str(each.rounds), each.actcd, each.etcd, f"{each.processors} CPUs: {each.machine}"])
+    return _markdown(lines)
 
 
 def _filled(path: Path, parts: Mapping[str, str]) -> str:
@@ -160,7 +159,7 @@ def _filled(path: Path, parts: Mapping[str, str]) -> str:
     text = path.read_text()
     for name, part in parts.items():
         begin, end = f"<!-- begin {name} -->", f"<!-- end {name} -->"
-        text = text[: text.index(begin) + len(begin)] + part + text[text.index(end) :]
+        text = text[: text.index(begin) + len(begin)] + f"\n\n{part}\n\n" + text[text.index(end) :]
     return text
 
 
@@ -180,7 +179,7 @@ def documents(speed: Results, faults: Results) -> Mapping[Path, str]:
     }
     bars = {each.name: each.factor for each in figures if each.winner and each.factor}
     return {
-        page: _filled(page, {name: f"\n\n{part}\n\n" for name, part in parts.items()}),
+        page: _filled(page, parts),
         readme: _filled(readme, {"summary": parts["summary"]}),
         page.with_suffix(".svg"): chart.draw(bars),
     }

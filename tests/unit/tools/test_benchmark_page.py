@@ -74,6 +74,14 @@ def test_a_fault_that_timed_out_is_shown_as_such(tmp_path, monkeypatch):
     assert "| time to catch up | s | timed out | 9.5 | 1 |" in text
 
 
+def test_the_readme_has_both_programs_headline_figures_and_the_losses():
+    speed = load(SPEED)
+    figures = [each._replace(actcd=[2] * 5, etcd=[1] * 5) for each in speed.figures]
+    text = page.documents(speed._replace(figures=figures), load(FAULTS))[DOCS.parent / "README.md"]
+    assert text.count(" | 2 | 1 |\n") == 3
+    assert "sequential puts of a single client" in text.partition("etcd is ahead in")[2]
+
+
 def test_a_misspelt_row_is_answered_with_the_names():
     with pytest.raises(SystemExit, match="cluster, pods"):
         page_data.select(list(page_run.ROWS), "mutx")
