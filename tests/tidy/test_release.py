@@ -27,6 +27,12 @@ def test_the_tests_of_upgrades_know_each_earlier_release():
     assert versions == [VERSION, *reversed(COMMITS)]
 
 
+def test_the_changelog_has_the_date_and_the_commit_of_each_earlier_release():
+    """A rollback installs that commit, because releases have neither tags nor packages."""
+    text = (ROOT / "CHANGELOG.md").read_text()
+    assert dict(re.findall(r"^## (\S+) - [\d-]{10}\n\nCommit `(\w+)`", text, re.MULTILINE)) == COMMITS
+
+
 @pytest.mark.parametrize(
     ("files", "commit"),
     [
