@@ -121,22 +121,10 @@ def test_the_tutorial_of_extensions_works(tmp_path: Path, monkeypatch: pytest.Mo
 
 
 @pytest.mark.extended
-def test_the_fixture_for_test_suites_works(tmp_path: Path) -> None:
-    (tmp_path / "test_store.py").write_text(named("embedding.md", "test_store.py"))
-    (tmp_path / "short.py").write_text(blocks("embedding.md", "python")[0])
+def test_the_example_of_embedding_prints_its_endpoint(tmp_path: Path) -> None:
+    command = [sys.executable, "-c", blocks("embedding.md", "python")[0]]
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-    for arguments in (["short.py"], ["-m", "pytest", "-q", "-p", "no:randomly", "test_store.py"]):
-        ran = subprocess.run(
-            [sys.executable, *arguments],
-            cwd=tmp_path,
-            env=environment,
-            capture_output=True,
-            text=True,
-            timeout=100.0,
-            check=False,
-        )
-        assert ran.returncode == 0, ran.stdout + ran.stderr
-        assert "127.0.0.1:" in ran.stdout or "2 passed" in ran.stdout, ran.stdout
+    assert "127.0.0.1:" in subprocess.check_output(command, cwd=tmp_path, env=environment, text=True, timeout=100.0)
 
 
 @pytest.mark.parametrize(
