@@ -1,4 +1,4 @@
-"""Members of actcd in clusters with real etcds of each release. The table is in docs/levels.md.
+"""Members of actcd in clusters with real etcds of each release. docs/levels.md describes them.
 
 Tested are joins in both directions, leadership, and the import and export of data. A member of actcd works at the level
 of its cluster. In a cluster that actcd started, the setting `emulated-version` must name the release, because an older
