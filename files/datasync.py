@@ -48,3 +48,12 @@ def sync_path(path: str | Path) -> None:
         full_sync(descriptor)
     finally:
         os.close(descriptor)
+
+
+def sync_folder_if_possible(folder: Path) -> None:
+    """Sync *folder*, except on Windows, without the permission to read it, and on some network shares."""
+    try:
+        sync_path(folder)
+    except OSError as error:
+        if error.errno not in {errno.EACCES, errno.EINVAL}:
+            raise

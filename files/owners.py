@@ -1,15 +1,21 @@
-"""Keeps a service able to use the files that root creates for it, as with `sudo actcd archive base`."""
+"""Lets root's commands write files with the rights of a service, as in `sudo actcd archive base`.
+
+A member passes no model to these functions: it is the service, and keeps its files.
+"""
 
 from __future__ import annotations
 
 import os
+import pwd
 import stat
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
 from typing import TYPE_CHECKING
 
-from actcd.files.datasync import sync_path
+from actcd.files.datasync import sync_folder_if_possible
 
 if TYPE_CHECKING:
-    from pathlib import Path
+    from collections.abc import Iterator
 
 
 def nearest_existing(path: Path) -> Path:
@@ -23,24 +29,52 @@ def model_for(path: Path) -> Path | None:
     return None if found != path and found.stat().st_mode & stat.S_IWOTH else found
 
 
-def give(made: Path | int, model: Path | None) -> bool:
-    """If this is root, give a file or folder to the owner of *model*. Return False if the system refuses that.
+@contextmanager
+def as_owner(model: Path | None, folder: Path) -> Iterator[Path]:
+    """If this is root, act as the owner of *model* during this context. Provide the path to use for *folder*.
 
-    It refuses without capabilities, for an owner outside the user namespace, and on many network shares. A link is not
-    followed, because the service's user could point one at any file.
+    A link then leads to no place where that user may not write. Root enters *folder* first, because the user may be
+    unable to reach it, as with a container's volume on its host. Both changes affect the whole process, so meanwhile
+    it must use no other files, and import nothing.
+
+    Root stays root if the system refuses the change: without capabilities, or for a user outside the user namespace.
     """
-    if model is not None and os.geteuid() == 0 and (owner := model.stat()).st_uid:
+    if model is None or os.geteuid() or not (owner := model.stat()).st_uid:
+        yield folder
+        return
+    with ExitStack() as undo:
+        previous = os.open(os.curdir, getattr(os, "O_PATH", os.O_RDONLY))
+        undo.callback(os.close, previous)
+        os.chdir(folder)
+        undo.callback(os.chdir, previous)
+        own_groups, own_group = os.getgroups(), os.getegid()
+        with suppress(OSError, ValueError):  # some user namespaces forbid only this, and macOS limits their number
+            os.setgroups(_groups_of(owner.st_uid))
+            undo.callback(os.setgroups, own_groups)
+        with suppress(OSError):
+            os.setegid(owner.st_gid)
+            undo.callback(os.setegid, own_group)
+            os.seteuid(owner.st_uid)
+            undo.callback(os.seteuid, 0)
         try:
-            os.chown(made, owner.st_uid, owner.st_gid, follow_symlinks=isinstance(made, int))
-        except OSError:
-            return False
-    return True
+            yield Path()
+        except PermissionError as error:
+            reason = f"{error.strerror} for the user {os.geteuid()}, as whom this command writes"
+            raise PermissionError(error.errno, reason, str(folder)) from error
+
+
+def _groups_of(user_id: int) -> list[int]:
+    try:
+        user = pwd.getpwuid(user_id)
+    except KeyError:
+        return []
+    return os.getgrouplist(user.pw_name, user.pw_gid)
 
 
 def make_folder(folder: Path, model: Path | None, mode: int = 0o700) -> None:
-    """Create *folder* with *mode*, and its missing parents, durably and for the owner of *model*."""
+    """Create *folder* with *mode*, and its missing parents, durably and as the owner of *model*."""
     if not folder.is_dir():
         make_folder(folder.parent, model, 0o777)
-        folder.mkdir(mode, exist_ok=True)
-        give(folder, model)
-        sync_path(folder.parent)
+        with as_owner(model, folder.parent) as parent:
+            (parent / folder.name).mkdir(mode, exist_ok=True)
+        sync_folder_if_possible(folder.parent)

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import errno
 import os
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, BinaryIO
 
-from actcd.files.datasync import full_sync, sync_path
-from actcd.files.owners import give
+from actcd.files.datasync import full_sync, sync_folder_if_possible
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -17,15 +15,23 @@ if TYPE_CHECKING:
 
 def put_in_place(part: Path, path: Path, rename: Callable[[Path, Path], object] | None = None) -> None:
     """Sync the complete file *part*, rename it to *path*, and sync that folder."""
-    with part.open("r+b") as file:
+    with _reopen(part) as file:
         full_sync(file.fileno())
     (rename or os.replace)(part, path)
+    sync_folder_if_possible(path.parent)
+
+
+def _reopen(part: Path) -> BinaryIO:
+    """Open a new file for writing, which a sync needs on Windows, even if the umask has denied that to its owner."""
     try:
-        sync_path(path.parent)
-    except OSError as error:
-        # A folder cannot be synced on Windows, without the permission to read it, and on some network shares.
-        if error.errno not in {errno.EACCES, errno.EINVAL}:
-            raise
+        return part.open("r+b")
+    except PermissionError:
+        mode = part.stat().st_mode
+        part.chmod(0o600)
+        try:
+            return part.open("r+b")
+        finally:
+            part.chmod(mode)
 
 
 @contextmanager
@@ -33,19 +39,17 @@ def replacing(
     path: Path,
     *,
     part: Path | None = None,
-    owned_like: Path | None = None,
     rename: Callable[[Path, Path], object] | None = None,
 ) -> Iterator[BinaryIO]:
     """Provide a new file with the mode 0600, which takes the place of *path* unless the block fails.
 
-    *part* is its name until then. If this is root, the file gets the owner of *owned_like*.
+    *part* is its name until then.
     """
     part = part or path.with_name(f"{path.name}.part")
     part.unlink(missing_ok=True)  # left by a crash
     try:
         with open(part, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
             yield file
-            give(file.fileno(), owned_like)
         put_in_place(part, path, rename)
     finally:
         part.unlink(missing_ok=True)

@@ -14,6 +14,7 @@ import shutil
 from abc import ABC, abstractmethod
 from contextlib import contextmanager, suppress
 from datetime import timedelta
+from io import BytesIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn, final
 
@@ -22,7 +23,7 @@ from actcd.archive.buckets.settings import aws_profile, open_endpoint, private_c
 from actcd.archive.errors import ArchiveError, Denied, MissingPackages, NoSuchObject, ObjectExists, ObjectsError
 from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.format.segment import Segment
-from actcd.files.owners import make_folder, model_for
+from actcd.files.owners import as_owner, make_folder, model_for
 from actcd.files.replace import replacing
 from actcd.override import override
 
@@ -53,15 +54,17 @@ _NEEDS_CHECKSUM = re.compile(r"status code: 400 .*(?:Content-MD5|x-amz-checksum)
 _MISSING_BUCKETS = ("NoSuchBucket", "ContainerNotFound", "The specified bucket does not exist")
 
 
-def open_objects(url: str, *, timeout_s: float = 0, options: Mapping[str, str] | None = None) -> Objects:
+def open_objects(
+    url: str, *, timeout_s: float = 0, options: Mapping[str, str] | None = None, for_service: bool = False
+) -> Objects:
     """Return the objects below *url*: a folder's path, `file:/folder`, `s3://bucket/prefix`, `gs://` or `az://`.
 
     *options* are obstore's settings for this kind of bucket, such as `endpoint` or `region`. The others come from the
-    environment. Nothing is read yet. Raises ArchiveError.
+    environment. *for_service* is that of Folder. Nothing is read yet. Raises ArchiveError.
     """
     url, folder, _ = read_place(url)
     if folder:
-        return Folder(Path(folder).absolute(), url)
+        return Folder(Path(folder).absolute(), url, for_service=for_service)
     scheme = url.partition(":")[0]
     try:
         from obstore import exceptions, store
@@ -268,8 +271,10 @@ class Bucket(Objects):
 class Folder(Objects):
     """Objects as files below a folder, which is created with the first one."""
 
-    def __init__(self, folder: Path, url: str = "") -> None:
+    def __init__(self, folder: Path, url: str = "", *, for_service: bool = False) -> None:
+        """With *for_service*, root writes as the archive's creator. Only one thread may use files then."""
         super().__init__(url or str(folder))
+        self._for_service = for_service
         self._folder = folder
 
     @override
@@ -306,15 +311,20 @@ class Folder(Objects):
 
     @override
     def put_new(self, path: str, data: bytes) -> None:
+        has_links = True
+
         def link(part: Path, target: Path) -> None:
+            nonlocal has_links
             try:
                 target.hardlink_to(part)
             except FileExistsError as error:
                 raise ObjectExists(f"{self.url}: {path} exists") from error
             except OSError:  # many SMB and FUSE mounts have no hard links
-                self._put_unless_there(path, data)
+                has_links = False
 
         self._write(path, data, link)
+        if not has_links:
+            self._put_unless_there(path, data)
 
     @override
     def delete(self, paths: Iterable[str]) -> None:
@@ -323,18 +333,18 @@ class Folder(Objects):
                 (self._folder / path).unlink(missing_ok=True)
 
     def _write(self, path: str, data: bytes | Path, rename: Callable[[Path, Path], None] | None = None) -> None:
-        """Write a file durably. If this is root, it belongs to the user who has created the archive, or its folder."""
-        target, identity = self._folder / path, self._folder / IDENTITY
-        part = target.with_name(f"{target.name}.{secrets.token_hex(8)}{PART}")  # containers have equal process ids
+        """Write a file durably."""
+        target = self._folder / path
+        part = f"{target.name}.{secrets.token_hex(8)}{PART}"  # containers have equal process ids
         with self._errors(path):
-            model = identity if identity.exists() else model_for(self._folder)
+            model = model_for(self._folder / IDENTITY) if self._for_service else None
             make_folder(target.parent, model, 0o777)
-            with replacing(target, part=part, owned_like=model, rename=rename) as file:
-                if isinstance(data, Path):
-                    with data.open("rb") as source:
-                        shutil.copyfileobj(source, file, 1 << 20)
-                else:
-                    file.write(data)
+            with (
+                data.open("rb") if isinstance(data, Path) else BytesIO(data) as source,
+                as_owner(model, target.parent) as folder,
+                replacing(folder / target.name, part=folder / part, rename=rename) as file,
+            ):
+                shutil.copyfileobj(source, file, 1 << 20)
 
     @contextmanager
     def _errors(self, path: str = "") -> Iterator[None]:

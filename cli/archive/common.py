@@ -111,7 +111,7 @@ def other_timelines(archive: Archive) -> str:
 
 def objects_at(url: str) -> Objects:
     """Open the place of an archive, and warn if that is unsafe. Raises ArchiveError."""
-    objects = open_objects(url)
+    objects = open_objects(url, for_service=True)
     if objects.open_endpoint:
         sys.stderr.write(
             f"warning: {objects.open_endpoint} is reached without TLS: others can read and change the data\n"

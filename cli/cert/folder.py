@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.cli.cert.authority import Authority, browser_file, holder_of, is_pair, new_authority, new_key
 from actcd.cli.tools.offline import NotUsable
 from actcd.daemon.tls.x509 import validity_of
-from actcd.files.owners import make_folder, model_for
+from actcd.files.owners import as_owner, make_folder, model_for
 from actcd.files.replace import replacing
 
 if TYPE_CHECKING:
@@ -125,11 +125,14 @@ def _removed_on_failure(path: Path) -> Iterator[None]:
 
 
 def _write(path: Path, content: bytes, mode: int, model: Path | None, *, replaces: bool = False) -> None:
-    """Write a file atomically, because a member may be using it. If this is root, the owner of *model* gets it."""
+    """Write a file atomically, because a member may be using it. Root acts as the owner of *model*."""
     make_folder(path.parent, model)
     try:
-        part = path.with_name(f".{secrets.token_hex(8)}")
-        with replacing(path, part=part, owned_like=model, rename=None if replaces else _rename_to_new) as file:
+        part, rename = f".{secrets.token_hex(8)}", None if replaces else _rename_to_new
+        with (
+            as_owner(model, path.parent) as folder,
+            replacing(folder / path.name, part=folder / part, rename=rename) as file,
+        ):
             os.fchmod(file.fileno(), mode)
             file.write(content)
     except OSError as error:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import structlog
@@ -16,6 +17,7 @@ from actcd.daemon.listeners.peer_dialer import peer_client
 from actcd.daemon.tls.expiries import expiries
 from actcd.daemon.tls.load import MemberTls, load_member_tls
 from actcd.daemon.tls.self_signed import SelfSignedError
+from actcd.files.owners import nearest_existing
 from actcd.net.tls.context import TlsConfigurationError
 
 if TYPE_CHECKING:
@@ -53,7 +55,10 @@ def own_certificates(config: Config) -> tuple[Expiry, ...]:
 
 
 def _tls(config: Config) -> MemberTls | None:
-    return load_member_tls(config, QUIET) if any(it.url.startswith("https:") for it in config.seats.members) else None
+    if not any(it.url.startswith("https:") for it in config.seats.members):
+        return None
+    # This command may be the first to need the member's generated certificates.
+    return load_member_tls(config, QUIET, nearest_existing(Path(config.member.data_dir, "member")))
 
 
 @contextmanager

@@ -254,7 +254,7 @@ def _confirm(given: Invocation, name: str) -> None:
 
 
 def _folder(config: Config, *, needs_data: bool = True) -> SeatFolder:
-    folder = SeatFolder(config.member.data_dir, config.member.wal_dir)
+    folder = SeatFolder(config.member.data_dir, config.member.wal_dir, for_service=True)
     if not (folder.has_data if needs_data else folder.path.is_dir()):
         raise NotUsable(
             f"{folder.path.absolute()} has no data: run this on the machine of a seat that has been started, and in "

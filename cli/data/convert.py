@@ -134,7 +134,7 @@ def copy_original(data_dir: Path, wal_dir: Path) -> Path:
         try:
             _copy_log(data_dir, wal_dir, part)
             shutil.copy2(bbolt, part / "member" / "snap")
-            give_to_owner(data_dir, copy.parent)
+            give_to_owner(data_dir / "member", copy.parent)
             _sync_tree(part)
             part.rename(copy)
         finally:
@@ -230,7 +230,7 @@ def _convert_in_place(
     _remove(part)  # from an interrupted attempt
     try:
         converted = fill(part, read_log(wal_dir, data_dir / "member" / "snap"))
-        give_to_owner(data_dir, part)
+        give_to_owner(data_dir / "member", part)
         _sync_tree(part)
     except BaseException:
         _remove(part)
@@ -264,7 +264,7 @@ def _convert(data_dir: Path, wal_dir: Path, output: Path, fill: Callable[[Path, 
         member = building / "member"
         _copy_log(data_dir, wal_dir, building)
         converted = fill(member, read_log(member / "wal", member / "snap"))
-        give_to_owner(data_dir, building)
+        give_to_owner(data_dir / "member", building)
         _sync_tree(building)
         building.rename(output)
         sync_path(output.parent)

@@ -1,30 +1,67 @@
-"""Keeps a service able to start after root has run a tool on its data: new files get the owner of their place."""
+"""Keeps a service able to start after root has run a tool on its data: new files get the owner of their place.
+
+These tools cannot write with the service's rights (files/owners.py), because they read root's backups meanwhile, and
+fill mount points that still belong to root. Owners are changed by descriptor, so the service cannot slip in a link.
+"""
 
 from __future__ import annotations
 
+import errno
 import os
+import stat
 import sys
-from contextlib import suppress
-from typing import TYPE_CHECKING
+from contextlib import ExitStack, suppress
+from typing import TYPE_CHECKING, Final
 
-from actcd.files.owners import give
 from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+_READ: Final = os.O_RDONLY | os.O_NONBLOCK
+
 
 def give_to_owner(model: Path, made: Path) -> None:
     """If this is root, give its files in and below *made* to the owner of *model*, or print that it cannot.
 
-    A volume keeps its own entries.
+    A volume keeps its own entries. The system refuses without capabilities, for an owner outside the user namespace,
+    and on many network shares.
     """
-    if os.geteuid() or not model.stat().st_uid:
+    if os.geteuid() or not (owner := model.stat()).st_uid:
         return
-    are_given = True
-    for path in (made, *(() if made.is_symlink() else made.rglob("*"))):
-        with suppress(FileNotFoundError):
-            if VOLUME_NAMES.isdisjoint(path.relative_to(made).parts) and path.lstat().st_uid == 0:
-                are_given &= give(path, model)
-    if not are_given:
-        sys.stderr.write(f"note: in {made}, the files still belong to root, which may not give them away\n")
+    try:
+        with suppress(FileNotFoundError), ExitStack() as opened:
+            top = None
+            for name in made.absolute().parts:
+                top = _enter(top, name, owner.st_uid)
+                opened.callback(os.close, top)
+            assert top is not None, made
+            _give_tree(top, owner)
+    except OSError as error:
+        sys.stderr.write(
+            f"note: in {made}, the files still belong to root, which may not give them away: {error.strerror}\n"
+        )
+
+
+def _enter(folder: int | None, name: str, user_id: int) -> int:
+    """Open an entry of *folder*. A link of this user must lead to a place that the user has already."""
+    entry = os.lstat(name, dir_fd=folder)
+    is_link = stat.S_ISLNK(entry.st_mode)
+    descriptor = os.open(name, _READ if is_link else _READ | os.O_NOFOLLOW, dir_fd=folder)
+    if is_link and entry.st_uid == user_id != os.fstat(descriptor).st_uid:
+        os.close(descriptor)
+        raise OSError(errno.EPERM, f"{name} is a link of the user {user_id} to a place of another user")
+    return descriptor
+
+
+def _give_tree(top: int, owner: os.stat_result) -> None:
+    found = os.fstat(top)
+    if stat.S_ISDIR(found.st_mode):
+        for name in set(os.listdir(top)) - VOLUME_NAMES:
+            with suppress(FileNotFoundError), ExitStack() as opened:
+                if stat.S_IFMT(os.lstat(name, dir_fd=top).st_mode) in {stat.S_IFDIR, stat.S_IFREG}:
+                    entry = os.open(name, _READ | os.O_NOFOLLOW, dir_fd=top)
+                    opened.callback(os.close, entry)
+                    _give_tree(entry, owner)
+    if found.st_uid == 0:
+        os.chown(top, owner.st_uid, owner.st_gid)

@@ -114,7 +114,7 @@ def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, in
     member = options.data_dir / "member"
     made = [path for path in (options.data_dir, options.wal_dir, member) if not path.exists()]
     model = model_for(options.data_dir)
-    tops = [_first_missing(member), _first_missing(options.wal_dir.resolve()), options.data_dir / RESTORED_REVISION]
+    tops = [_first_missing(member), _first_missing(options.wal_dir), options.data_dir / RESTORED_REVISION]
     try:
         restored = _restore(options, fs, progress)
         if model is not None:

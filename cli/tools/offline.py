@@ -114,7 +114,7 @@ def lock_store(place: Place, timeout_s: float, *, change: bool = False) -> Itera
             yield
         finally:
             if change:
-                folder = (place.data_dir / "member" if place.data_dir else place.store).resolve()
+                folder = place.data_dir / "member" if place.data_dir else place.store
                 give_to_owner(folder, folder)
     finally:
         os.close(descriptor)

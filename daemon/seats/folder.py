@@ -32,7 +32,7 @@ from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import ASIDE, DIRECTORY_MODE, FILE_MODE, RECOVERED, RECOVERING
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import free_bytes
-from actcd.files.owners import give
+from actcd.files.owners import as_owner, nearest_existing
 from actcd.files.replace import replacing
 from actcd.wal.log import VOLUME_NAMES
 
@@ -72,7 +72,9 @@ class Busy(OSError):
 class SeatFolder:
     """A seat's data directory. Changes need its lock. Methods raise OSError."""
 
-    def __init__(self, data_dir: str | Path, wal_dir: str | Path = "") -> None:
+    def __init__(self, data_dir: str | Path, wal_dir: str | Path = "", *, for_service: bool = False) -> None:
+        """Commands set *for_service*, so that root creates locks and the folder for staging as the member's user."""
+        self._for_service = for_service
         self.path = Path(data_dir)
         self.member = self.path / "member"
         self.wal = Path(wal_dir or self.member / "wal")
@@ -210,16 +212,18 @@ class SeatFolder:
             yield
 
     def _open(self, name: str) -> BinaryIO:
-        """Open a file for a lock. It belongs to the member's user, also if root runs a command."""
+        """Open a file for a lock."""
         self._make(self.member)
-        descriptor = os.open(self.member / name, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, FILE_MODE)
-        give(descriptor, self.member)
-        return os.fdopen(descriptor, "r+b")
+        with suppress(FileExistsError), as_owner(self._model(), self.member) as member:
+            (member / name).touch(FILE_MODE, exist_ok=False)
+        return os.fdopen(os.open(self.member / name, os.O_RDWR | os.O_NOFOLLOW), "r+b")
 
     def _make(self, folder: Path) -> None:
-        with suppress(FileExistsError):
-            folder.mkdir(mode=DIRECTORY_MODE)
-            give(folder, self.path if folder == self.member else self.member)
+        with suppress(FileExistsError), as_owner(self._model(), folder.parent) as parent:
+            (parent / folder.name).mkdir(mode=DIRECTORY_MODE)
+
+    def _model(self) -> Path | None:
+        return nearest_existing(self.member) if self._for_service else None
 
     @property
     def is_held(self) -> bool:

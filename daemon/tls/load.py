@@ -30,8 +30,8 @@ class MemberTls(NamedTuple):
     """For connections to peers with https URLs."""
 
 
-def load_member_tls(config: Config, logger: structlog.stdlib.BoundLogger) -> MemberTls:
-    """Load and check all files, and generate the requested certificates.
+def load_member_tls(config: Config, logger: structlog.stdlib.BoundLogger, model: Path | None = None) -> MemberTls:
+    """Load and check all files, and generate the requested certificates; root does that as the owner of *model*.
 
     Raises TlsConfigurationError or SelfSignedError.
     """
@@ -42,9 +42,9 @@ def load_member_tls(config: Config, logger: structlog.stdlib.BoundLogger) -> Mem
     client_files = tls_files(config, clients)
     peer_files = tls_files(config, peers)
     if clients.self_signed:
-        client_files = _with_made(config, client_files, "client", client_urls, logger)
+        client_files = _with_made(config, client_files, "client", client_urls, logger, model)
     if peers.self_signed:
-        peer_files = _with_made(config, peer_files, "peer", member.listen_peer_urls, logger)
+        peer_files = _with_made(config, peer_files, "peer", member.listen_peer_urls, logger, model)
     for side, path in unused_missing_files(config).items():
         logger.warning("a TLS file is missing, but no URL needs it", tls=side, path=str(path))
     return _load(config, client_files, peer_files, logger)
@@ -116,12 +116,17 @@ def tls_files(config: Config, side: TlsSettings) -> TlsFiles:
 
 
 def _with_made(
-    config: Config, files: TlsFiles, name: str, urls: tuple[Url, ...], logger: structlog.stdlib.BoundLogger
+    config: Config,
+    files: TlsFiles,
+    name: str,
+    urls: tuple[Url, ...],
+    logger: structlog.stdlib.BoundLogger,
+    model: Path | None,
 ) -> TlsFiles:
     hosts = [url.host.rpartition(":")[0] if url.is_unix else url.host for url in urls]
     folder = Path(config.member.data_dir).absolute() / FIXTURES / name
     years = config.security.self_signed_cert_validity_years
-    certificate, key = self_signed(folder, [host for host in hosts if host], years, logger)
+    certificate, key = self_signed(folder, [host for host in hosts if host], years, logger, model)
     return files.with_certificate(certificate, key)
 
 

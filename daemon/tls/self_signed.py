@@ -8,7 +8,7 @@ from __future__ import annotations
 import datetime as dt
 from typing import TYPE_CHECKING
 
-from actcd.files.owners import give
+from actcd.files.owners import as_owner
 from actcd.files.replace import replacing
 
 if TYPE_CHECKING:
@@ -23,11 +23,15 @@ class SelfSignedError(Exception):
 
 
 def self_signed(
-    folder: Path, hosts: Iterable[str], validity_years: int, logger: structlog.stdlib.BoundLogger
+    folder: Path,
+    hosts: Iterable[str],
+    validity_years: int,
+    logger: structlog.stdlib.BoundLogger,
+    model: Path | None = None,
 ) -> tuple[Path, Path]:
     """Return the paths of the certificate and its key in *folder*.  If one is missing, generate both for *hosts*.
 
-    Creates *folder* and its parent if they are missing.  Raises SelfSignedError.
+    Creates *folder* and its parent if they are missing.  Root writes as the owner of *model*.  Raises SelfSignedError.
     """
     from actcd.daemon.tls.x509 import issue, validity_of  # slow to import and rarely needed
 
@@ -37,12 +41,12 @@ def self_signed(
             _warn_of_age(certificate, *validity_of(certificate.read_bytes()), logger)
             return certificate, key
         for directory in (folder.parent, folder):
-            directory.mkdir(mode=0o700, exist_ok=True)
-            give(directory, directory.parent)  # `actcd cluster` may be the first to need the files
+            with as_owner(model, directory.parent) as parent:
+                (parent / directory.name).mkdir(mode=0o700, exist_ok=True)
         made, made_key, until = issue(list(dict.fromkeys(hosts)), validity_years)
         logger.warning("automatically generate certificates", certificate_validity_bound_not_after=until.isoformat())
         for path, content in ((key, made_key), (certificate, made)):
-            with replacing(path, owned_like=folder) as file:
+            with as_owner(model, folder) as place, replacing(place / path.name) as file:
                 file.write(content)
     except (OSError, ValueError, OverflowError) as error:
         raise SelfSignedError(f"cannot make a certificate in {folder}: {error}") from error

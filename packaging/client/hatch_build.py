@@ -19,7 +19,7 @@ MODULES: Final = (
     "client/**/*.py",
     "core/__init__.py",
     "core/watch_position.py",
-    *(f"files/{name}.py" for name in ("__init__", "datasync", "owners", "replace")),
+    *(f"files/{name}.py" for name in ("__init__", "datasync", "replace")),
     "net/__init__.py",
     "net/dialing.py",
     "net/keep_alive.py",

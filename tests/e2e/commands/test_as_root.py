@@ -7,10 +7,14 @@ import shutil
 import pytest
 
 from actcd import Client
-from actcd.archive.buckets.objects import Folder
+from actcd.archive.buckets.objects import Folder, open_objects
+from actcd.archive.errors import Denied
 from actcd.archive.format.catalog import IDENTITY
+from actcd.cli.archive.common import objects_at
+from actcd.cli.cluster.asking import QUIET
 from actcd.cli.data.owners import give_to_owner
 from actcd.cli.tools import programs
+from actcd.daemon.tls.self_signed import self_signed
 from tests.e2e.commands.client_runs import run_client, told
 from tests.e2e.harness import Server, actcd, running
 
@@ -60,8 +64,9 @@ def test_a_link_gives_the_service_no_other_file(tmp_path):
         folder.mkdir()
     (other / "file").touch()
     (data / "link").symlink_to(other)
-    os.chown(data, *SERVICE)
-    for made in (data, data / "link"):
+    for path in (data, data / "link"):
+        os.lchown(path, *SERVICE)
+    for made in (data, data / "link", data / "link/file"):
         give_to_owner(data, made)
     assert (other.stat().st_uid, (other / "file").stat().st_uid) == (0, 0)
 
@@ -95,17 +100,70 @@ def test_commands_succeed_if_root_may_not_give_files_away(number, saved, tmp_pat
 
     os.chown(tmp_path, *SERVICE)
     monkeypatch.setattr(os, "chown", refuse)
+    monkeypatch.setattr(os, "seteuid", refuse)
     restore(saved, f"--data-dir={tmp_path}")
     assert (tmp_path / "member/db").is_dir()
     assert "the files still belong to root" in "".join(capfd.readouterr())
     assert programs.run(programs.TOOLS["migrate"], [f"--data-dir={tmp_path}", "--to=etcd"]) == 0
-    Folder(tmp_path).put("0001/base", b"")
+    Folder(tmp_path, for_service=True).put("0001/base", b"")
 
 
 def test_the_files_of_an_archive_belong_to_its_creator_also_in_a_folder_of_root(tmp_path):
-    archive = Folder(tmp_path)
+    archive = Folder(tmp_path, for_service=True)
     archive.put(IDENTITY, b"old")
     os.chown(tmp_path / IDENTITY, *SERVICE)
+    os.chown(tmp_path, 0, SERVICE[1])
+    tmp_path.chmod(0o770)
     archive.put(IDENTITY, b"new")
     archive.put_new("0002/base/first", b"")
     assert {(path.stat().st_uid, path.stat().st_gid) for path in tmp_path.rglob("*")} == {SERVICE}
+
+
+def owners(folder):
+    return {path.stat().st_uid for path in folder.rglob("*")}
+
+
+def test_a_writer_that_runs_as_root_keeps_its_archive(tmp_path):
+    os.chown(tmp_path, *SERVICE)
+    open_objects(str(tmp_path)).put("0001/base/first", b"")
+    assert owners(tmp_path) == {0}
+
+
+@pytest.mark.parametrize("path", ["link/file", "link/folder/file"])
+def test_a_command_writes_only_where_the_owner_of_the_archive_may(tmp_path, path):
+    archive, private = tmp_path / "archive", tmp_path / "private"
+    for folder in (archive, private):
+        folder.mkdir(0o755)
+    os.chown(archive, *SERVICE)
+    (archive / "link").symlink_to(private)
+    before = (os.geteuid(), os.getegid(), os.getgroups(), tmp_path.cwd())
+    with pytest.raises(Denied, match="for the user 2379"):
+        objects_at(str(archive)).put(path, b"")
+    assert list(private.iterdir()) == []
+    assert (os.geteuid(), os.getegid(), os.getgroups(), tmp_path.cwd()) == before
+
+
+@pytest.mark.parametrize(("link", "target", "expected"), [(2379, 0, 0), (2379, 2379, 2379), (0, 0, 2379)])
+def test_a_log_behind_a_link_is_given_unless_the_service_points_at_roots_folder(
+    saved, tmp_path, link, target, expected
+):
+    for name in ("data", "volume"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "wal").symlink_to("volume")
+    for name, user in (("data", 2379), ("volume", target), ("wal", link)):
+        os.lchown(tmp_path / name, user, user)
+    restore(saved, f"--data-dir={tmp_path}/data", f"--wal-dir={tmp_path}/wal")
+    assert owners(tmp_path / "volume") == {expected}
+
+
+def test_the_converted_data_of_roots_member_stays_roots_in_a_folder_of_another_user(saved, tmp_path):
+    os.chown(data := shutil.copytree(saved / "data", tmp_path / "data"), *SERVICE)
+    assert programs.run(programs.TOOLS["migrate"], [f"--data-dir={data}", "--to=etcd"]) == 0
+    assert owners(data) == {0}
+
+
+@pytest.mark.parametrize("is_command", [False, True])
+def test_only_a_command_generates_certificates_for_the_owner_of_the_data_directory(tmp_path, is_command):
+    os.chown(tmp_path, *SERVICE)
+    self_signed(tmp_path / "fixtures/peer", ["localhost"], 1, QUIET, tmp_path if is_command else None)
+    assert owners(tmp_path) == {2379 if is_command else 0}

@@ -87,11 +87,12 @@ def test_one_process_at_a_time_prepares_new_data(tmp_path):
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
-def test_the_locks_of_root_belong_to_the_member(tmp_path):
+@pytest.mark.parametrize(("for_service", "owner"), [(True, 2379), (False, 0)])
+def test_the_locks_of_root_belong_to_the_member(tmp_path, for_service, owner):
     os.chown(tmp_path, 2379, 2379)
-    folder = SeatFolder(tmp_path)
+    folder = SeatFolder(tmp_path, for_service=for_service)
     with folder.staging(), folder.hold():
-        assert {path.stat().st_uid for path in (*tmp_path.iterdir(), *folder.member.iterdir())} == {2379}
+        assert {path.stat().st_uid for path in (*tmp_path.iterdir(), *folder.member.iterdir())} == {owner}
 
 
 def test_a_hold_ends_with_its_holder(tmp_path):

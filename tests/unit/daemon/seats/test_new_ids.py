@@ -43,7 +43,7 @@ def test_each_copy_gets_other_ids_after_a_crash_at_any_step(tmp_path, monkeypatc
             return lambda *arguments: 1 / 0 if next(calls) == step else work(*arguments)
 
         with monkeypatch.context() as patches:
-            syncs = (folder_module, "sync_path"), (replace, "full_sync"), (replace, "sync_path")
+            syncs = (folder_module, "sync_path"), (replace, "full_sync"), (replace, "sync_folder_if_possible")
             for module, name in (*syncs, (new_ids, "write_log"), (new_ids, "_applier")):
                 patches.setattr(module, name, crashing(getattr(module, name)))
             try:
