@@ -44,11 +44,11 @@ def _set_signals() -> None:
 
 
 def _hide_interpreter() -> None:
-    """Let the command line begin with `etcd`, by which `pidof` and kube-bench find a member."""
+    """Let the command line begin with the path of `etcd`, by which `pgrep`, `pidof` and kube-bench find a member."""
     os.environ["SPT_NOENV"] = "1"  # keeps /proc/PID/environ, which kube-bench also reads
     with suppress(ImportError, UnicodeError):
         from setproctitle import setproctitle, setthreadtitle
 
-        setproctitle(" ".join(["etcd", *sys.argv[1:]]))
+        setproctitle(" ".join(sys.argv))
         setthreadtitle("etcd")
     del os.environ["SPT_NOENV"]

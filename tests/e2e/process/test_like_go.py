@@ -103,7 +103,7 @@ def test_a_member_that_is_started_as_etcd_has_that_name(make_server, tmp_path):
     (tmp_path / "etcd").symlink_to(Path(sys.executable).with_name("actcd"))
     process = Path(f"/proc/{make_server(actcd()._replace(command=(str(tmp_path / 'etcd'),))).pid}")
     assert (process / "comm").read_text() == "etcd\n"
-    assert (process / "cmdline").read_text().startswith("etcd --config-file /")
+    assert (process / "cmdline").read_text().startswith(f"{tmp_path}/etcd --config-file /")
     assert b"PATH=" in (process / "environ").read_bytes()
 
 
