@@ -22,13 +22,17 @@ PIECE_BYTES: Final = 64 * 1024
 COMPRESSED_BYTES_MIN: Final = 256
 """Smaller messages would hardly shrink.  gRPC allows sending any message uncompressed."""
 
+STREAM_COMPRESSED_BYTES_MIN: Final = 16 * 1024
+"""The same limit for streams.  It is higher, because an event would be compressed again for each of its watchers."""
+
 _HEAD: Final = bytes.fromhex("1f8b 0800 00000000 00ff")
 _LAST_BLOCK: Final = b"\x03\x00"
 _TAIL: Final = Struct("<II")
 
 
 class _Message:
-    def __init__(self, pieces: list[bytes]) -> None:
+    def __init__(self, pieces: list[bytes], compressed_bytes_min: int) -> None:
+        self._compressed_bytes_min = compressed_bytes_min
         self.size_bytes = sum([len(piece) for piece in pieces])
         self._plain = deque([memoryview(piece) for piece in pieces])
         self._packed = [_HEAD]
@@ -36,7 +40,7 @@ class _Message:
 
     def step(self) -> list[bytes]:
         """Compress one piece.  After the last, return the pieces of the message with its prefix; before, none."""
-        if self.size_bytes < COMPRESSED_BYTES_MIN:
+        if self.size_bytes < self._compressed_bytes_min:
             return [MESSAGE_PREFIX.pack(0, self.size_bytes) + b"".join(self._plain)]
         piece = bytearray()
         while self._plain and (room := PIECE_BYTES - len(piece)):
@@ -61,12 +65,16 @@ class Compressor:
         self.queued = False
         self._waiting: dict[Http2Stream, deque[_Message]] = {}
 
-    def add(self, stream: Http2Stream, pieces: list[bytes]) -> None:
+    def add(self, stream: Http2Stream, pieces: list[bytes], compressed_bytes_min: int = COMPRESSED_BYTES_MIN) -> None:
         """Send the message that consists of *pieces*, after the earlier ones of *stream*."""
-        message = _Message(pieces)
+        message = _Message(pieces, compressed_bytes_min)
         self._waiting.setdefault(stream, deque()).append(message)
         stream.count_unsent(MESSAGE_PREFIX.size + message.size_bytes)
         stream.connection.server.handle_later(self)
+
+    def is_needed(self, stream: Http2Stream, size_bytes: int) -> bool:
+        """Return whether the next message of a streaming call is large, or must wait behind one that is."""
+        return size_bytes >= STREAM_COMPRESSED_BYTES_MIN or stream in self._waiting
 
     def drop(self, stream: Http2Stream) -> None:
         self._waiting.pop(stream, None)

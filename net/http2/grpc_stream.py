@@ -12,6 +12,7 @@ from struct import Struct
 from typing import TYPE_CHECKING, Final
 
 from actcd.net import supervision
+from actcd.net.http2.compression import STREAM_COMPRESSED_BYTES_MIN
 from actcd.net.http2.grpc_framing import MESSAGE_PREFIX, MessageFaultError, prefixed
 from actcd.net.http2.grpc_unary import TORN_MESSAGE, GrpcCall
 from actcd.net.http2.lifecycle import CANCELED
@@ -51,7 +52,9 @@ class StreamCall(GrpcCall):
     def send(self, message: bytes) -> None:
         connection = self.connection
         size = len(message) + 5
-        if size > connection.frame_bytes_max or self.request.is_gzip:
+        if size > connection.frame_bytes_max or (
+            self.request.is_gzip and connection.compressor.is_needed(self, size - 5)
+        ):
             self.send_pieces([message])
             return
         if self.done:
@@ -77,8 +80,8 @@ class StreamCall(GrpcCall):
         if not self.done:
             size_bytes = sum([len(piece) for piece in pieces])
             self._begin_message(size_bytes)
-            if self.request.is_gzip:
-                self.connection.compressor.add(self, pieces)
+            if self.request.is_gzip and self.connection.compressor.is_needed(self, size_bytes):
+                self.connection.compressor.add(self, pieces, STREAM_COMPRESSED_BYTES_MIN)
             else:
                 self.queue_pieces([MESSAGE_PREFIX.pack(0, size_bytes), *pieces], size_bytes + 5)
 

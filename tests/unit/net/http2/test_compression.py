@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from actcd.net.http2 import frames
-from actcd.net.http2.compression import COMPRESSED_BYTES_MIN, PIECE_BYTES
+from actcd.net.http2.compression import COMPRESSED_BYTES_MIN, PIECE_BYTES, STREAM_COMPRESSED_BYTES_MIN
 from actcd.net.http2.grpc_framing import MESSAGE_PREFIX
 from tests.unit.net.harness import FrameClient, data
 
@@ -57,3 +57,13 @@ def test_a_large_message_takes_many_steps_and_none_after_its_client_has_left():
     client.connection.connection_lost(None)
     assert not client.connection.compressor.proceed()
     assert stream.unsent_bytes == 0
+
+
+@pytest.mark.parametrize("size", [1000, STREAM_COMPRESSED_BYTES_MIN - 1, STREAM_COMPRESSED_BYTES_MIN])
+def test_a_stream_compresses_only_large_messages(size):
+    client, stream = open_stream()
+    stream.send(bytes(size))
+    stream.finish()
+    client.world.loop.turn()
+    body, _ = client.outcome(1)
+    assert (list(messages_in(body)), body[0]) == ([bytes(size)], size >= STREAM_COMPRESSED_BYTES_MIN)
