@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.slips import DOUBTFUL
 from actcd.daemon.preflight import check_file, seat_fault
-from actcd.daemon.tls.load import unused_missing_files
+from actcd.daemon.tls.load import certificate_flaws, unused_missing_files
 from actcd.daemon.wiring.extension_loader import notes_of
 
 if TYPE_CHECKING:
@@ -32,3 +32,6 @@ def findings(path: str, name: str, machine: SystemInfo, *, strict: bool) -> Iter
         yield minor_level if note.text in {UNKNOWN_KEY, NOT_FOR_FILES, DOUBTFUL} else note.level, str(note)
     for missing in unused_missing_files(config).values():
         yield "warning", f"the TLS file {missing} is missing, but no URL needs it"
+    has_peers = len(config.seats.members or config.clustering.initial_cluster) > 1
+    for flaw in certificate_flaws(config):
+        yield "error" if flaw.cuts_off and (has_peers or strict) else "warning", f"{flaw.path}: {flaw.reason}"

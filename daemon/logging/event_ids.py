@@ -203,6 +203,7 @@ MESSAGES: Final = {
     "systemd-ready-failed": "failed to notify systemd for readiness",
     "systemd-stop-failed": "failed to notify systemd of the stop",
     "tls-certificate-invalid": "a certificate has expired or is not valid yet",
+    "tls-certificate-unusable": "a TLS file has a certificate that handshakes reject",
     "tls-client-rejected": "rejected connection on client endpoint",
     "tls-file-missing": "a TLS file is missing, but no URL needs it",
     "tls-peer-rejected": "rejected connection on peer endpoint",

@@ -50,11 +50,11 @@ def _of(loaded: Loaded, certificate_setting: str, authorities_setting: str) -> I
 
 @lru_cache(16)
 def _periods(content: bytes) -> list[tuple[int, int]]:
-    """Return the end and the beginning of each certificate in a PEM file; nothing if one cannot be parsed."""
-    from actcd.net.tls.chains import Certificate, Rejected  # loads a large library, which only TLS needs
+    """Return the end and the beginning of each certificate in a PEM file that can be parsed."""
+    from actcd.net.tls.chains import Authorities  # loads a large library, which only TLS needs
 
     try:
-        parsed = list(map(Certificate, blocks(content, CERTIFICATE)))
-    except (ValueError, Rejected):
+        parsed = list(Authorities(blocks(content, CERTIFICATE)).parsed())
+    except ValueError:
         return []
     return [(max(int(each.until.timestamp()), 0), max(int(each.since.timestamp()), 0)) for each in parsed]

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from actcd.config.schema import Config
     from actcd.config.tls import TlsSettings
     from actcd.config.urls import Url
+    from actcd.daemon.tls.flaws import Flaw
 
 FIXTURES = "fixtures"
 """Folder in the data directory for generated certificates."""
@@ -47,7 +48,29 @@ def load_member_tls(config: Config, logger: structlog.stdlib.BoundLogger, model:
         peer_files = _with_made(config, peer_files, "peer", member.listen_peer_urls, logger, model)
     for side, path in unused_missing_files(config).items():
         logger.warning("a TLS file is missing, but no URL needs it", tls=side, path=str(path))
-    return _load(config, client_files, peer_files, logger)
+    tls = _load(config, client_files, peer_files, logger)
+    for flaw in certificate_flaws(config):
+        logger.warning("a TLS file has a certificate that handshakes reject", path=str(flaw.path), reason=flaw.reason)
+    return tls
+
+
+def certificate_flaws(config: Config) -> list[Flaw]:
+    """Return the flaws in the configured files of the sides that listen with TLS."""
+    found: list[Flaw] = []
+    for side, urls, for_peers in (
+        (clients_side(config), _client_urls(config), False),
+        (peers_side(config), config.member.listen_peer_urls, True),
+    ):
+        if any(url.secure for url in urls):
+            from actcd.daemon.tls.flaws import flaws_of  # loads a large library, which only TLS needs
+
+            found += flaws_of(tls_files(config, side), for_peers=for_peers)
+    return list({(each.path, each.reason): each for each in found}.values())  # both sides may use one file
+
+
+def _client_urls(config: Config) -> tuple[Url, ...]:
+    member = config.member
+    return (*member.listen_client_urls, *member.listen_client_http_urls, *config.metrics.listen_metrics_urls)
 
 
 def _load(config: Config, clients: TlsFiles, peers: TlsFiles, logger: structlog.stdlib.BoundLogger) -> MemberTls:
@@ -59,7 +82,7 @@ def _load(config: Config, clients: TlsFiles, peers: TlsFiles, logger: structlog.
         is_not_generated = files.anonymous and files.certificate is None  # only in a check
         return ServerTls(files, log) if any(url.secure for url in urls) and not is_not_generated else None
 
-    client_urls = (*member.listen_client_urls, *member.listen_client_http_urls, *config.metrics.listen_metrics_urls)
+    client_urls = _client_urls(config)
     return MemberTls(
         serving(clients, client_log, *client_urls),
         serving(peers, peer_log, *member.listen_peer_urls),
@@ -70,7 +93,7 @@ def _load(config: Config, clients: TlsFiles, peers: TlsFiles, logger: structlog.
 def unused_missing_files(config: Config) -> dict[str, Path]:
     """Return the first missing file of each side, "client" and "peer", whose URLs are all without TLS."""
     member, clustering = config.member, config.clustering
-    client_urls = (*member.listen_client_urls, *member.listen_client_http_urls, *config.metrics.listen_metrics_urls)
+    client_urls = _client_urls(config)
     peer_urls = (*member.listen_peer_urls, *(url for each in clustering.initial_cluster for url in each.peer_urls))
     missing: dict[str, Path] = {}
     for name, side, urls in (("client", clients_side(config), client_urls), ("peer", peers_side(config), peer_urls)):

@@ -67,7 +67,10 @@ _KNOWN: Final = frozenset(
 )
 """Extensions that may be critical."""
 
+UNKNOWN_AUTHORITY: Final = "x509: certificate signed by unknown authority"
+
 Fault = Literal["unknown", "expired", "other"]
+"""With "unknown", no chain reaches a trusted certificate."""
 
 
 class Rejected(Exception):
@@ -144,6 +147,12 @@ class Authorities:
         self._ders: dict[bytes, Certificate | None] = dict.fromkeys(ders)
         self._parsed: dict[bytes, list[Certificate]] = {}
 
+    def parsed(self) -> Iterator[Certificate]:
+        """Yield those that can be parsed."""
+        for der in self._ders:
+            with suppress(Rejected):
+                yield self._certificate(der)
+
     def named(self, subject: bytes) -> list[Certificate]:
         """Return those with this name, without any that cannot be parsed."""
         found = self._parsed.get(subject)
@@ -170,12 +179,8 @@ class Authorities:
         if not _has_usable_key(leaf):
             raise Rejected("tls: certificate contains an unsupported public key")
         _check(leaf, (), now, is_intermediate=False)
-        if leaf.der in self._ders:
-            found: Iterator[tuple[Certificate, ...]] = iter([(leaf,)])
-        else:
-            found = _Search(self, others, now).chains((leaf,))
-        rejected = Rejected("x509: certificate signed by unknown authority", "unknown")
-        for chain in found:
+        search, rejected = _Search(self, others, now), None
+        for chain in [(leaf,)] if leaf.der in self._ders else search.chains((leaf,)):
             if chain[-1].syntax_error:
                 rejected = Rejected(f"tls: failed to parse the trusted certificate: {chain[-1].syntax_error}")
             elif not policies_permitted(chain):
@@ -187,7 +192,7 @@ class Authorities:
                 rejected = Rejected(text + reason)
             else:
                 return Chain(chain, sent)
-        raise rejected
+        raise rejected or Rejected(search.obstacle or UNKNOWN_AUTHORITY, "unknown")
 
     def _certificate(self, der: bytes) -> Certificate:
         """Parse a certificate; a trusted one only once, because many clients send it, too.  Raises Rejected."""
@@ -205,6 +210,8 @@ class _Search:
         self._intermediates = intermediates
         self._now = now
         self._check_count = 0
+        self.obstacle = ""
+        """Why the first issuer that was found does not count."""
 
     def chains(self, begun: tuple[Certificate, ...]) -> Iterator[tuple[Certificate, ...]]:
         """Yield the chains that continue *begun* up to a trusted certificate."""
@@ -220,11 +227,13 @@ class _Search:
         self._check_count += 1
         if self._check_count > SIGNATURE_CHECKS_MAX or any(parent.identity == each.identity for each in begun):
             return False
-        if not _has_signed(parent, begun[-1]):
-            return False
         try:
+            if not _has_signed(parent, begun[-1]):
+                return False
             _check(parent, begun, self._now, is_intermediate=is_intermediate)
-        except Rejected:
+        except Rejected as error:
+            name, reason = parent.subject_name.rfc4514_string()[:200], str(error).removeprefix("x509: ")
+            self.obstacle = self.obstacle or f"x509: the issuer {name!r} is not accepted: {reason}"
             return False
         return True
 
@@ -259,29 +268,50 @@ def _is_partly_unknown(value: object) -> bool:
 
 
 def _has_signed(parent: Certificate, child: Certificate) -> bool:
-    """Whether *parent* is allowed to sign certificates, and its key has signed *child*."""
-    constraints, usage = parent.value(ExtensionOID.BASIC_CONSTRAINTS), parent.value(ExtensionOID.KEY_USAGE)
-    if constraints is None and parent.parsed.version is x509.Version.v3:
-        return False
-    if (constraints is not None and not constraints.ca) or (usage is not None and not usage.key_cert_sign):
-        return False
-    if child.parsed.signature_algorithm_oid not in _SIGNATURES or not _has_usable_key(parent):
-        return False
+    """Whether the key of *parent* has signed *child*.  Raises Rejected if such a signature does not count."""
+    signed = child.parsed
+    if signed.signature_algorithm_oid not in _SIGNATURES:
+        raise Rejected("its signature must be Ed25519, or RSA or ECDSA with SHA-256, SHA-384 or SHA-512")
+    if not _has_usable_key(parent):
+        raise Rejected("its key is too short, or of an unsupported kind")
     if not child.fields.signature.startswith(b"\0"):  # bits of padding, which cryptography ignores
         return False
-    signed = child.parsed
     try:
         signed.verify_directly_issued_by(parent.parsed)
-        if signed.signature_algorithm_oid == SignatureAlgorithmOID.RSASSA_PSS:
-            # In Go, the digest determines the other parameters.  cryptography does not show them.
-            digest = signed.signature_hash_algorithm
-            if not isinstance(digest, hashes.SHA256 | hashes.SHA384 | hashes.SHA512):
-                return False
-            scheme = padding.PSS(padding.MGF1(digest), digest.digest_size)
-            parent.key.verify(signed.signature, signed.tbs_certificate_bytes, scheme, digest)
+        if signed.signature_algorithm_oid == SignatureAlgorithmOID.RSASSA_PSS and not _is_usual_pss(parent, signed):
+            raise Rejected("its RSA-PSS signature must use SHA-256, SHA-384 or SHA-512, and a salt of that length")
     except (InvalidSignature, UnsupportedAlgorithm, TypeError, ValueError):
         return False
+    constraints, usage = parent.value(ExtensionOID.BASIC_CONSTRAINTS), parent.value(ExtensionOID.KEY_USAGE)
+    is_authority = parent.parsed.version is not x509.Version.v3 if constraints is None else constraints.ca
+    if not is_authority or (usage is not None and not usage.key_cert_sign):
+        raise Rejected("x509: certificate is not authorized to sign other certificates")
     return True
+
+
+def _is_usual_pss(parent: Certificate, signed: x509.Certificate) -> bool:
+    """Whether the digest determines the other parameters, as in Go.  cryptography does not show them."""
+    digest = signed.signature_hash_algorithm
+    if not isinstance(digest, hashes.SHA256 | hashes.SHA384 | hashes.SHA512):
+        return False
+    scheme = padding.PSS(padding.MGF1(digest), digest.digest_size)
+    try:
+        parent.key.verify(signed.signature, signed.tbs_certificate_bytes, scheme, digest)
+    except InvalidSignature:
+        return False
+    return True
+
+
+def unusable_authorities(ders: Iterable[bytes]) -> Iterator[str]:
+    """Yield a sentence on each of these trusted certificates that can be part of no chain."""
+    for number, der in enumerate(ders, 1):
+        try:
+            found = Certificate(der)
+            reason = found.syntax_error or ("" if _has_usable_key(found) else "unsupported public key")
+        except Rejected as error:
+            reason = str(error)
+        if reason:
+            yield f"its certificate number {number} is skipped: {reason}"
 
 
 def _has_usable_key(certificate: Certificate) -> bool:

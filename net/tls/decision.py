@@ -147,18 +147,19 @@ def _element(tag: bytes, content: bytes) -> bytes:
 
 
 def authorities_in(content: bytes) -> Authorities:
-    """Return the certificates in a PEM file.  Raises ValueError and Rejected."""
+    """Return the certificates in a PEM file.  Raises ValueError, and Rejected if none can be parsed."""
     found = blocks(content, CERTIFICATE)
     if not found:
         raise ValueError("the file has no certificate in PEM form")
-    for der in found:
-        Certificate(der)
-    return Authorities(found)
+    authorities = Authorities(found)
+    if not any(authorities.parsed()):
+        Certificate(found[0])  # raises the reason
+    return authorities
 
 
 def ask_for_issuers(context: ssl.SSLContext, content: bytes) -> None:
     """Name the authorities of a valid PEM file to clients, which choose among their certificates by that list."""
-    by_subject = {Certificate(der).subject_name.public_bytes(): der for der in blocks(content, CERTIFICATE)}
+    by_subject = {each.subject_name.public_bytes(): each.der for each in authorities_in(content).parsed()}
     if sum(2 + len(subject) for subject in by_subject) <= NAMES_BYTES_MAX:
         name_authorities(context, by_subject.values())
 

@@ -66,6 +66,8 @@ class Spec:
     days: tuple[int, int] = (-1, 1)
     digest: Any = field(default_factory=hashes.SHA256)
     is_pss: bool = False
+    salt_bytes: int | None = None
+    """Of PSS; by default the length of the digest."""
     more: tuple[tuple[x509.ExtensionType, bool], ...] = ()
     """Further extensions, and whether they are critical."""
     issuer: str = ""
@@ -330,7 +332,7 @@ def _sign(
     if isinstance(issuer_key, ed25519.Ed25519PrivateKey | ed448.Ed448PrivateKey):
         return builder.sign(issuer_key, None)
     if spec.is_pss:
-        scheme = padding.PSS(padding.MGF1(spec.digest), padding.PSS.DIGEST_LENGTH)
+        scheme = padding.PSS(padding.MGF1(spec.digest), spec.salt_bytes or padding.PSS.DIGEST_LENGTH)
         return builder.sign(issuer_key, spec.digest, rsa_padding=scheme)
     return builder.sign(issuer_key, spec.digest)
 
