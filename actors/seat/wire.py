@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.seats.report import REPORT_PATH, NoReport, decode_answer, encode_report
-from actcd.net.rafthttp.causes import TLS_FAILED
+from actcd.net.rafthttp.causes import CLOSED_AFTER_HANDSHAKE, TLS_FAILED
 from actcd.net.rafthttp.client import PeerUnreachable
 from actcd.services.http.status import JSON, NO_SNIFF, PLAIN
 
@@ -20,6 +20,15 @@ ASK_TIMEOUT_S: Final = 2.0
 
 
 async def ask_seat(client: PeerClient, url: str) -> Report | NoReport:
+    """Ask again before blaming the certificate for a closed connection: a seat that stops accepts no second one."""
+    for _ in range(2):
+        if (answer := await _ask_once(client, url)) != NoReport(CLOSED_AFTER_HANDSHAKE):
+            return answer
+    reason = f"{TLS_FAILED}: {CLOSED_AFTER_HANDSHAKE}; this member's certificate may lack its address"
+    return NoReport(reason, has_tls_fault=True)
+
+
+async def _ask_once(client: PeerClient, url: str) -> Report | NoReport:
     try:
         answer = await client.ask(url, "GET", REPORT_PATH, (), b"", ASK_TIMEOUT_S)
     except PeerUnreachable as error:

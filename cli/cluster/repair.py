@@ -41,6 +41,7 @@ from actcd.core.seats.recovery import (
     plan_recovery,
     plan_restore,
     predecessor_on,
+    restore_waits_for,
 )
 from actcd.daemon.bootstrap.storage import BootstrapError
 from actcd.daemon.seats.folder import Ids, SeatFolder
@@ -213,15 +214,16 @@ def _await_seats(config: Config, before: Survey, cluster_id: int, timeout_s: flo
     sys.stdout.flush()
     began_s, shown = time.monotonic(), ""
     while True:
-        _, found = ask_cluster(config)
+        survey, found = ask_cluster(config)
+        waiting = restore_waits_for(config.member.name, cluster_id, survey, found)
         voters = {it.seat.name for it in found.seats if it.is_healthy and it.role != "learner"}
         if found.leader and found.leader.cluster_id == cluster_id and expected <= voters:
             put_line(f"The restored data is served by {printable(', '.join(sorted(voters)))}.")
             return
         if 0 < timeout_s <= time.monotonic() - began_s:
-            raise NotUsable(f"timed out, but the restore goes on. It waits for {printable(found.waiting)}")
-        if found.waiting and found.waiting != shown:
-            shown = found.waiting
+            raise NotUsable(f"timed out, but the restore goes on. It waits for {printable(waiting)}")
+        if waiting and waiting != shown:
+            shown = waiting
             put_line(f"Waiting for {printable(shown)}.")
             sys.stdout.flush()
 

@@ -112,12 +112,23 @@ def missing_majority(member: Report, survey: Survey) -> str:
     absent = [place_of(each, survey.listed) for each in voters if survey.running(each, member.cluster_id) is None]
     if not voters or len(voters) - len(absent) >= quorum(len(voters)):
         return "an election"
-    advice = "" if member.is_blank else ". If their data is lost for good, run `actcd cluster recover`"
+    may_recover = not (member.is_blank or _may_be_replaced(member, survey))
+    advice = ". If their data is lost for good, run `actcd cluster recover`" if may_recover else ""
     if any(isinstance(answer := survey.answer(seat), NoReport) and answer.has_tls_fault for seat in absent):
         advice = ". Check the certificates and settings of peer-transport-security"
     return (
         f"a majority, {quorum(len(voters))} of {names(place_of(each, survey.listed) for each in voters)}: "
         f"{'; '.join(_absence(seat, survey) for seat in sorted(absent))}{advice}"
+    )
+
+
+def _may_be_replaced(member: Report, survey: Survey) -> bool:
+    """Return whether a seat shows that a restore or recovery of the cluster of *member* is under way."""
+    return any(
+        it.state is State.HELD
+        or it.succeeds(member.cluster_id)
+        or (it.note == REPLACED and it.cluster_id == member.cluster_id)
+        for it in survey.heard
     )
 
 

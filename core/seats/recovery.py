@@ -166,3 +166,11 @@ def check_rejoin(name: str, found: Status) -> None:
     """Raise Refused unless a cluster runs that does not need the data of the seat *name*."""
     if reason := why_needed(name, found):
         raise Refused(f"the data of {name} may still be needed: {reason}")
+
+
+def restore_waits_for(name: str, cluster_id: int, survey: Survey, found: Status) -> str:
+    """Return what the cluster that was restored on *name* waits for. Until it leads, *found* describes the old one."""
+    if survey.leader(cluster_id) is not None:
+        return found.waiting
+    states = (survey.describe(seat) for seat in survey.listed if seat.name == name)
+    return ": ".join(("a leader of the restored cluster", *states))

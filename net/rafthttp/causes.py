@@ -10,6 +10,8 @@ from typing import Final
 TLS_FAILED: Final = "TLS failed"
 """Begins each cause which shows that the peer runs."""
 CLOSED: Final = "the peer closed the connection"
+CLOSED_AFTER_HANDSHAKE: Final = f"{CLOSED} after the handshake"
+"""Members do that when they stop, and when a certificate lacks the address of its sender."""
 
 
 def cause_of(error: BaseException | None) -> str:
@@ -32,11 +34,9 @@ def cause_of(error: BaseException | None) -> str:
 
 
 def cause_after_handshake(error: BaseException | None) -> str:
-    """Return why a connection has ended before any data. Members check a certificate's address then, and just close."""
+    """Return why a connection with TLS has ended before any data."""
     cause = cause_of(error)
-    if cause == CLOSED:
-        return f"{TLS_FAILED}: {CLOSED} after the handshake; this member's certificate may lack its address"
-    return cause
+    return CLOSED_AFTER_HANDSHAKE if cause == CLOSED else cause
 
 
 def _tls_cause(error: ssl.SSLError) -> str:

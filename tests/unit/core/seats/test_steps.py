@@ -8,7 +8,7 @@ from actcd.core.membership.cluster import cluster_id_of
 from actcd.core.seats.leader_step import Add, CompareHashes, Move, Promote, Remove, Transfer
 from actcd.core.seats.listed import Policy
 from actcd.core.seats.memory import AGREED_S, STEADY_S
-from actcd.core.seats.own_step import Become, Begin, MoveAside, Start, Vote, Wait, own_step
+from actcd.core.seats.own_step import REPLACED, Become, Begin, MoveAside, Start, Vote, Wait, own_step
 from actcd.core.seats.recovery import (
     Predecessor,
     Refused,
@@ -19,6 +19,7 @@ from actcd.core.seats.recovery import (
     plan_recovery,
     plan_restore,
     predecessor_on,
+    restore_waits_for,
 )
 from actcd.core.seats.report import LogPosition, NoReport, State, decode_answer, encode_report
 from actcd.core.seats.status import status, why_not_stop
@@ -406,3 +407,33 @@ def test_a_restore_follows_the_highest_revision_of_the_seats_and_the_backup():
     assert predecessor_on(scene.survey, None) == Predecessor((CLUSTER,), 50)
     assert predecessor_on(scene.survey, Predecessor((5,), 30)) == Predecessor((CLUSTER, 5), 50)
     assert predecessor_on(scene.survey, Predecessor((CLUSTER,), 60)) == Predecessor((CLUSTER,), 60)
+
+
+def without_majority():
+    scene = Scene()
+    scene.change("abc", log=LogPosition(2, 0, 2, 9, 9, 9))
+    scene.answers["b"] = SILENT
+    return scene
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_advised"),
+    [
+        ({"state": State.HELD}, False),
+        ({"state": State.STARTING, "cluster_id": 5, "replaced": (CLUSTER,)}, False),
+        ({"state": State.SUPERSEDED, "note": REPLACED}, False),
+        ({"state": State.SUPERSEDED, "note": REPLACED, "cluster_id": 5}, True),
+        ({"state": State.DAMAGED}, True),
+    ],
+)
+def test_a_recovery_is_not_advised_during_a_restore(fields, is_advised):
+    scene = without_majority()
+    scene.change("a", **fields)
+    assert ("cluster recover" in status(scene.survey, None).waiting) == is_advised
+
+
+def test_a_restore_waits_for_its_own_seat_and_not_for_the_old_majority():
+    scene = without_majority()
+    scene.answers["a"] = SILENT
+    waiting = restore_waits_for("a", 5, scene.survey, status(scene.survey, None))
+    assert waiting == "a leader of the restored cluster: a does not report (connection refused)"
