@@ -10,7 +10,7 @@ from typing import Final
 TLS_FAILED: Final = "TLS failed"
 """Begins each cause which shows that the peer runs."""
 CLOSED: Final = "the peer closed the connection"
-CLOSED_AFTER_HANDSHAKE: Final = f"{CLOSED} after the handshake"
+CLOSED_AFTER_HANDSHAKE: Final = "the peer closed the connection after the handshake"
 """Members do that when they stop, and when a certificate lacks the address of its sender."""
 
 
