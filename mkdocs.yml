@@ -101,6 +101,7 @@ nav:
       - Commands: reference/commands.md
       - Metrics: reference/metrics.md
       - limits.md
+      - grpcio.md
       - compatibility.md
       - benchmark.md
       - extensions.md

@@ -6,7 +6,7 @@
 
 It contains every call over gRPC and the JSON gateway, including denied and failed ones, unknown methods, and messages
 that are malformed or too large.  It never contains values, passwords or tokens.  Missing are calls that end before
-their method is known: those with headers above the limit and, with ``engine: grpcio``, with messages above its limit.
+their method is known: those with headers above the limit and, with ``engine: grpcio``, with messages far above theirs.
 
 Calls are written after they have ended, so a crash of the process can lose the latest ones.
 """

@@ -13,7 +13,7 @@ from importlib import import_module
 import pytest
 from hypothesis import settings
 
-pytest_plugins = ["tests.support.skips", "tests.support.suites"]
+pytest_plugins = ["tests.support.grpcio_differences", "tests.support.skips", "tests.support.suites"]
 
 EXIT_STATUS = pytest.StashKey[int]()
 

@@ -2,7 +2,7 @@
 
 Only the thread with the GIL can run. A woken thread that displaces it, or starts on another CPU, only waits for the
 GIL. So the actors get the class SCHED_BATCH, whose threads displace no other, and with `pin-actors` they share one CPU.
-Workers, extensions, LevelDB and the syncs keep all CPUs, because they work or wait without the GIL.
+Workers, extensions, LevelDB, grpcio's core and the syncs keep all CPUs, because they work or wait without the GIL.
 """
 
 from __future__ import annotations

@@ -14,9 +14,11 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Limits
 
 PING_STRIKES_MAX: Final = 2
-UNACCEPTED_MAX: Final = 100_000
+UNACCEPTED_MAX: Final = 50_000
 UNACCEPTED_S_MAX: Final = 3600
 """How many calls may wait in grpcio to be accepted, and how long.  Its defaults are 1,000 calls and 30 s."""
+OVERSIZE_FACTOR: Final = 4
+"""grpcio passes on messages up to this multiple of the limit, so that they are rejected with etcd's text."""
 
 # grpcio would log a header that is not UTF-8, whose value may be a token.
 logging.getLogger(internals.LOGGER).addFilter(lambda record: record.msg != "Invalid encoding on %s")
@@ -35,6 +37,7 @@ class GrpcioPort:
     ) -> None:
         self.is_secure: Final = credentials is not None
         self.is_started = False
+        self.message_bytes_max: Final = limits.receive_message_bytes_max
         self.queue: Final = internals.new_queue()
         options = [("grpc.so_reuseport", int(reuse_port)), *_options(limits, is_secure=self.is_secure)]
         self.server: Final = internals.new_server(options, False)
@@ -42,7 +45,8 @@ class GrpcioPort:
         self.number: Final = self.server.add_http2_port(address.encode(), internals.unwrapped(credentials))
         if not self.number:
             self.close_if_unused()
-            raise OSError("grpcio cannot bind this address")
+            other_cause = ", or does not accept the certificate's kind of key or its key usage" * self.is_secure
+            raise OSError(f"grpcio cannot bind this address{other_cause}")
         keep_port_alive(self.number)
 
     def start(self) -> None:
@@ -67,7 +71,7 @@ def _options(limits: Limits, *, is_secure: bool) -> list[tuple[str, int]]:
         ("grpc.server.max_pending_requests", UNACCEPTED_MAX),
         ("grpc.server.max_pending_requests_hard_limit", UNACCEPTED_MAX),
         ("grpc.server_max_unrequested_time_in_server", UNACCEPTED_S_MAX),
-        ("grpc.max_receive_message_length", limits.receive_message_bytes_max),
+        ("grpc.max_receive_message_length", OVERSIZE_FACTOR * limits.receive_message_bytes_max),
         ("grpc.max_send_message_length", -1),
         ("grpc.max_metadata_size", limits.header_list_bytes_max),
         ("grpc.http2.min_ping_interval_without_data_ms", int(limits.keepalive_min_time_s * 1000)),

@@ -15,6 +15,7 @@ from tests.e2e.harness import (
     Server,
     etcd_tool,
 )
+from tests.fuzz.odd import wire
 
 
 def actcd_proxy() -> Program:
@@ -54,7 +55,8 @@ class GrpcProxy(Server):
 class TcpGateway(GrpcProxy):
     """It has no page of its own, so it is ready when a member answers."""
 
-    metrics_path: ClassVar = "/version"
+    def is_ready(self) -> bool:
+        return wire.call(self.client_port, "/etcdserverpb.Maintenance/Status", [b""])[0] >= 0
 
 
 def proxy_of(server: Program, command: str = "grpc-proxy") -> Program:

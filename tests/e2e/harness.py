@@ -131,7 +131,7 @@ class Server:
     def http_port(self) -> int:
         """Port for pages and the JSON gateway. With grpcio it is a second one, unless the test has chosen such URLs."""
         settings = {**dict(self.program.settings), **self.settings}
-        if settings.get("engine") != "grpcio" or "listen-client-http-urls" in settings:
+        if settings.get("engine") != "grpcio" or settings.keys() & {"listen-client-http-urls", "proxy"}:
             return self.client_port
         self._http_reservation = self._http_reservation or reserve_port()
         return int(self._http_reservation.getsockname()[1])
@@ -139,6 +139,10 @@ class Server:
     @property
     def http_endpoint(self) -> str:
         return f"{self.address}:{self.http_port}"
+
+    def release_http_port(self) -> None:
+        if self._http_reservation is not None:
+            self._http_reservation.close()
 
     def chosen_settings(self) -> dict[str, object]:
         """The settings of the program and the test, and the URL of `http_port`."""
@@ -279,8 +283,7 @@ class Server:
         self.kill()
         self.client_reservation.close()
         self.peer_reservation.close()
-        if self._http_reservation is not None:
-            self._http_reservation.close()
+        self.release_http_port()
         if self.log_path.exists() and "ACTCD_FAIL_STOP" not in self.environment:
             assert b"call-crashed" not in self.log_path.read_bytes(), self.log_tail(16_000)
 

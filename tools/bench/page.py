@@ -48,7 +48,11 @@ TOPICS: Final = (
         "actcd gains by handling requests in batches. A request that arrives alone bears the fixed costs of a batch.",
     ),
     Topic("^memory, empty", "the memory of an empty member", "It includes Python and its libraries."),
-    Topic("engine: grpcio", "puts through grpcio", "Each call passes through its threads and a coroutine of its own."),
+    Topic(
+        "engine: grpcio",
+        "some loads with `engine: grpcio`",
+        "grpcio's core and its Python binding take most of the time of a short call.",
+    ),
     Topic(
         "^dispatcher", "puts with `dispatcher: threads`", "Under the GIL, each message then costs a switch of threads."
     ),

@@ -383,8 +383,7 @@ def test_a_message_above_the_limit_is_rejected(engine: Engine, channel: grpc.Cha
     call = unary_unary(channel, "Echo")
     code, text = error_of(lambda: call(bytes(limit + 1), timeout=WAIT_S))
     assert code == Code.RESOURCE_EXHAUSTED
-    if engine.kind == "native":
-        assert text == f"grpc: received message larger than max ({limit + 1} vs. {limit})"
+    assert text == f"grpc: received message larger than max ({limit + 1} vs. {limit})"
     assert call(b"small", timeout=WAIT_S) == b"small"
 
 

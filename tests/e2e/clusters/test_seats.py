@@ -393,6 +393,7 @@ def test_a_running_cluster_with_an_etcd_adopts_the_list(seats):
     finally:
         for server in old.values():
             server.kill()
+            server.release_http_port()
     assert set(acknowledged) <= seats.values("c").keys()
 
 

@@ -93,7 +93,7 @@ def test_every_installation_is_compiled(source: Callable[[Path], str], tmp_path:
     """From any source, actcd is compiled. It runs as plain Python if ACTCD_PURE is set or a file was edited."""
     wheel = install(tmp_path, {}, source(tmp_path), is_isolated=source is sdist)
     assert "-none-any" not in wheel.name
-    assert modules_compiled(tmp_path) == len(sources())
+    assert modules_compiled(tmp_path) == sum("/grpcio/" not in path for path in sources())
     assert modules_compiled(tmp_path, "ACTCD_PURE=1") == 0
     with (tmp_path / "site" / "actcd" / "core" / "types.py").open("a") as edited:
         edited.write("# edited\n")

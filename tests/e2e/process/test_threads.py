@@ -9,7 +9,8 @@ import sys
 import threading
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from pathlib import Path
 
 import pytest
 
@@ -151,3 +152,14 @@ def test_only_the_actors_are_pinned_and_no_two_members_share_a_cpu(tmp_path, mon
         start(second, cpus)
         first.stop()
         start(first, {max(cpus)})
+
+
+@needs_linux
+def test_the_threads_of_grpcio_and_of_the_kernels_syncs_are_not_pinned(make_server):
+    server = make_server(on_threads(), settings={"pin-actors": True, "engine": "grpcio"})
+    found = set()
+    for task in Path(f"/proc/{server.pid}/task").iterdir():
+        with suppress(OSError):  # it has ended
+            if (task / "comm").read_text().startswith(("iou-wrk", "lifeguard")):
+                found.add(frozenset(os.sched_getaffinity(int(task.name))))
+    assert found == {frozenset(os.sched_getaffinity(0))}

@@ -19,6 +19,8 @@ KEY = b64encode(b"proxy on").decode()
 
 
 class OldProxy(Server):
+    http_port = Server.client_port
+
     def arguments(self):
         flags = {"proxy": "on", "listen-client-urls": f"http://{self.endpoint}", **self.settings}
         return [f"--{name}={value}" for name, value in flags.items()]

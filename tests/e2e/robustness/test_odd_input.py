@@ -24,7 +24,7 @@ def test_generated_requests_leave_no_stack_in_the_log(mode, tmp_path):
 
 def test_text_that_is_not_unicode_gets_etcds_status(make_server):
     server = make_server(settings={"host-whitelist": "127.0.0.1", "log-level": "debug", "enable-grpc-gateway": True})
-    port, peer_port = server.client_port, server.peer_port
+    port, peer_port = server.http_port, server.peer_port
     for padding in (0, 70_000):
         assert wire.http(port, "/v3/kv/range", b'{"key":"\\ud83d"}' + b" " * padding, timeout_s=30)[0] == 400
     assert wire.http(port, "/v3/kv/range", {}, {"grpc-timeout": b"5\xb5"}, 30)[0] == 400
