@@ -38,9 +38,9 @@ class GrpcioPort:
         self.is_secure: Final = credentials is not None
         self.is_started = False
         self.message_bytes_max: Final = limits.receive_message_bytes_max
-        self.queue: Final = internals.new_queue()
+        self.queue = internals.new_queue()
         options = [("grpc.so_reuseport", int(reuse_port)), *_options(limits, is_secure=self.is_secure)]
-        self.server: Final = internals.new_server(options, False)
+        self.server = internals.new_server(options, False)
         self.server.register_completion_queue(self.queue)
         self.number: Final = self.server.add_http2_port(address.encode(), internals.unwrapped(credentials))
         if not self.number:
@@ -60,7 +60,12 @@ class GrpcioPort:
             self.server.shutdown(self.queue, None)
             self.server.cancel_all_calls()
             self.queue.poll()
-            self.server.destroy()
+            self.destroy()
+
+    def destroy(self) -> None:
+        """Free the server after its shutdown.  grpcio ends its threads with the last server, queue or channel."""
+        self.server.destroy()
+        del self.server, self.queue
 
 
 def _options(limits: Limits, *, is_secure: bool) -> list[tuple[str, int]]:

@@ -23,7 +23,7 @@ def port():
     port.server.shutdown(port.queue, "ended")
     port.server.cancel_all_calls()
     assert [(each.tag, each.success) for each in (event(port), event(port))] == [("unused", False), ("ended", True)]
-    port.server.destroy()
+    port.destroy()
 
 
 @pytest.fixture

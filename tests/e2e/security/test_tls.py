@@ -204,7 +204,7 @@ def test_actcd_and_etcd_verify_each_other(site: Site) -> None:
         for number in range(3)
     ]
     for server, port in zip(servers, plain_ports, strict=True):
-        wait_until_up(server, port if server.http_port == server.client_port else server.http_port)
+        wait_until_up(server, port)
 
     def put_and_read(key: bytes) -> None:
         """Write at each member, and read the value at all members."""
