@@ -13,6 +13,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.net.tls.internals import StandardContext
 from actcd.net.tls.pem import CERTIFICATE, Pair, blocks
 from actcd.net.tls.session import SessionContext, allow_short_keys
 
@@ -125,4 +126,4 @@ def _unusable(files: TlsFiles, error: Exception) -> ValueError:
 
 def settled_context() -> ssl.SSLContext:
     """Return the context of sessions whose handshake is over: it inspects no messages."""
-    return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    return StandardContext(ssl.PROTOCOL_TLS_CLIENT)

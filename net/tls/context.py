@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
 from actcd.net.tls.certificates import NOT_ALLOWED, RevocationList, UnreadableList, is_allowed
+from actcd.net.tls.internals import StandardContext
 from actcd.net.tls.leniency import allow_ecdsa_suites
 from actcd.net.tls.pem import Pair
 from actcd.net.tls.session import SessionContext, TlsSession, allow_short_keys
@@ -100,7 +101,7 @@ class Handshake(TlsSession):
 
 
 def _context_after_handshake() -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context = StandardContext(ssl.PROTOCOL_TLS_SERVER)
     context.verify_mode = ssl.CERT_REQUIRED  # else getpeercert() returns nothing
     return context
 
@@ -175,7 +176,7 @@ class _Server:
         return context
 
     def _with_certificate(self) -> ssl.SSLContext:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context = StandardContext(ssl.PROTOCOL_TLS_SERVER)
         _apply_settings(context, self._files)
         allow_ecdsa_suites(context, self._pair)
         _load(context, self._pair, self._files.certificate, self._files.key)

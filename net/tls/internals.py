@@ -7,12 +7,12 @@ is unknown, or that does not export OpenSSL's functions.
 from __future__ import annotations
 
 import _ssl
+import ssl
 import sys
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
-    import ssl
     from collections.abc import Callable, Iterable
     from ctypes import CDLL, c_void_p
 
@@ -23,6 +23,29 @@ _PURPOSE_ANY: Final = 7
 """OpenSSL's X509_PURPOSE_ANY."""
 _CTRL_MODE: Final = 33
 _MODE_NO_AUTO_CHAIN: Final = 8
+
+if TYPE_CHECKING:
+    _Unpatched = ssl.SSLContext
+else:
+    _Unpatched = next(each for each in ssl.SSLContext.__mro__ if each.__base__ is _ssl._SSLContext)  # noqa: SLF001
+
+
+def _setting(name: str) -> Any:
+    """Return a property of contexts.  Python's own setter recurses for ever once ssl.SSLContext is replaced."""
+    return property(vars(_Unpatched)[name].fget, vars(_ssl._SSLContext)[name].__set__)  # noqa: SLF001
+
+
+class StandardContext(_Unpatched):
+    """Python's own context, even if truststore, gevent or eventlet replaces ssl.SSLContext, now or later.
+
+    truststore's class forwards to a second context, which would have neither our hook nor our sessions.
+    """
+
+    options = _setting("options")
+    verify_flags = _setting("verify_flags")
+    verify_mode = _setting("verify_mode")
+    minimum_version = _setting("minimum_version")
+    maximum_version = _setting("maximum_version")
 
 
 def inspect_messages(context: ssl.SSLContext, inspect: Callable[[Any, str, int, int, int, bytes], None]) -> None:
@@ -72,6 +95,8 @@ def openssl() -> CDLL | None:
 
         library = CDLL(getattr(_ssl, "__file__", None))  # a built-in module has no file
         for function, result, arguments in (
+            (library.TLS_client_method, c_void_p, ()),
+            (library.SSL_CTX_get_ssl_method, c_void_p, (c_void_p,)),
             (library.SSL_CTX_get_cert_store, c_void_p, (c_void_p,)),
             (library.X509_STORE_set_purpose, c_int, (c_void_p, c_int)),
             (library.d2i_X509, c_void_p, (c_void_p, c_void_p, c_long)),
@@ -83,7 +108,16 @@ def openssl() -> CDLL | None:
             function.restype, function.argtypes = result, arguments
     except (ImportError, OSError, AttributeError):
         return None
-    return library
+    return library if _is_used_by_ssl(library) else None
+
+
+def _is_used_by_ssl(library: CDLL) -> bool:
+    """Whether a context of ssl points into *library*.  If Python hides its OpenSSL, the process may export another.
+
+    The check is safe with any OpenSSL, because it only reads one of the context's first fields.
+    """
+    context = StandardContext(ssl.PROTOCOL_TLS_CLIENT)
+    return bool(library.SSL_CTX_get_ssl_method(_pointer(context)) == library.TLS_client_method())
 
 
 def _pointer(context: ssl.SSLContext) -> c_void_p:

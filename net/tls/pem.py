@@ -13,6 +13,7 @@ import os
 import re
 import sys
 from contextlib import contextmanager
+from io import FileIO
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.net.tls.internals import send_only_own_chain
@@ -116,13 +117,10 @@ def in_memory(content: bytes) -> Iterator[str]:
             yield str(path)
         return
     reading, writing = os.pipe()
-    try:
-        try:
+    # gevent defers os.close() until its loop runs, and OpenSSL would wait for the end of the pipe for ever.
+    with FileIO(reading):
+        with FileIO(writing, "w") as pipe:
             os.set_blocking(writing, False)
-            if os.write(writing, content) < len(content):
+            if pipe.write(content) != len(content):
                 raise BlockingIOError("a PEM file is longer than 64 KiB")
-        finally:
-            os.close(writing)
         yield f"/dev/fd/{reading}"
-    finally:
-        os.close(reading)

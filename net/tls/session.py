@@ -5,6 +5,8 @@ from __future__ import annotations
 import ssl
 from typing import Any
 
+from actcd.net.tls.internals import StandardContext
+
 
 class TlsSession(ssl.SSLObject):
     """One end of a connection."""
@@ -28,7 +30,7 @@ class TlsSession(ssl.SSLObject):
             raise _error(self.rejection)
 
 
-class SessionContext(ssl.SSLContext):
+class SessionContext(StandardContext):
     """A context that creates Sessions.
 
     The final dot of a server's name is not sent, because Go's servers end such a handshake.

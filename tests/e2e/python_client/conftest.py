@@ -1,5 +1,6 @@
 """Each test runs for both forms of the client, and most of them at both programs."""
 
+import json
 import threading
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -9,7 +10,7 @@ import pytest
 from tests.e2e import releases
 from tests.e2e.harness import Server, actcd, real_etcd, running
 from tests.e2e.python_client.forms import Forms
-from tests.e2e.python_client.secured_member import secured  # noqa: F401 - a fixture
+from tests.e2e.python_client.secured_member import secure_options, secured  # noqa: F401 - fixtures
 
 PROGRAMS = {"actcd": actcd, "etcd": real_etcd, "newest-etcd": releases.etcd}
 
@@ -51,3 +52,9 @@ def client(make_client: Callable[..., Any], member: Server) -> Any:
     made = make_client(member.endpoint)
     made.delete(prefix="")
     return made
+
+
+@pytest.fixture
+def plain_options(member):
+    """The options of a client, as JSON, for programs that also run with secure_options."""
+    return json.dumps({"endpoints": member.endpoint})

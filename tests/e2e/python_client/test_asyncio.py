@@ -107,7 +107,7 @@ def test_the_loop_can_be_reentered_under_nest_asyncio(member, first):
 
 
 FORK = """
-import asyncio, os, sys
+import asyncio, json, os, sys
 from actcd import AsyncClient
 
 async def in_child(client):
@@ -115,7 +115,7 @@ async def in_child(client):
         await client.put("child", "1", lease=own)
 
 async def main():
-    async with AsyncClient(sys.argv[1]) as client, client.lease(60) as lease:
+    async with AsyncClient(**json.loads(sys.argv[1])) as client, client.lease(60) as lease:
         await client.put("parent", "1", lease=lease)
         child = os.fork()
         if not child:
@@ -128,10 +128,11 @@ asyncio.run(main())
 """
 
 
-def test_a_forked_child_does_not_disturb_its_parent(member):
-    command = [sys.executable, "-c", FORK, member.endpoint]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-    assert (done.returncode, done.stderr) == (0, "")
+def test_a_forked_child_does_not_disturb_its_parent(plain_options, secure_options):
+    for options in (plain_options, secure_options):
+        command = [sys.executable, "-c", FORK, options]
+        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
+        assert (done.returncode, done.stderr) == (0, "")
 
 
 def test_a_turn_belongs_to_the_task_that_calls_acquire(member):

@@ -249,10 +249,10 @@ def test_unreadable_files_are_rejected_by_the_constructor(tmp_path: Path) -> Non
 
 
 FORK = """
-import os, sys
+import json, os, sys
 from actcd import Client
 
-client = Client(sys.argv[1])
+client = Client(**json.loads(sys.argv[1]))
 client.put("parent", "1")
 with client.lease(60) as lease, client.watch("parent") as watch, client.cache("parent") as cache:
     client.put("leased", "1", lease=lease)
@@ -279,7 +279,7 @@ client.close()
 """
 
 
-def test_a_client_works_after_a_fork(own_member: Server) -> None:
+def test_a_client_works_after_a_fork(secure_options: str) -> None:
     """The child process opens its own connections, and leaves those of the parent and its leases alone."""
     done = subprocess.run(
         [
@@ -290,7 +290,7 @@ def test_a_client_works_after_a_fork(own_member: Server) -> None:
             "ignore:This process:DeprecationWarning",
             "-c",
             FORK,
-            own_member.endpoint,
+            secure_options,
         ],
         capture_output=True,
         text=True,

@@ -290,7 +290,7 @@ def test_a_watch_resumes_behind_etcds_grpc_proxy(make_client, tmp_path):
 
 
 GREEN = """
-import random, sys
+import json, random, sys
 if sys.argv[2] == "gevent":
     import gevent as green, gevent.monkey
     gevent.monkey.patch_all()
@@ -301,7 +301,7 @@ else:
     wait = green.greenthread.GreenThread.wait
 from actcd import Client
 
-client, chance = Client(sys.argv[1], timeout=60), random.Random(1)
+client, chance = Client(**json.loads(sys.argv[1]), timeout=60), random.Random(1)
 lock = client.lock("green/lock")
 client.put("green/n", 0)
 
@@ -322,8 +322,56 @@ client.close()
 
 @pytest.mark.client
 @pytest.mark.parametrize("library", ["gevent", "eventlet"])
-def test_green_threads_share_a_client_and_time_out(library, member):
+def test_green_threads_share_a_client_and_time_out(library, plain_options):
+    assert output_of(GREEN, plain_options, library) == "25\n"
+
+
+@pytest.mark.client
+@pytest.mark.parametrize("library", ["gevent", "eventlet"])
+def test_green_threads_use_tls_and_a_login(library, secure_options):
+    assert output_of(GREEN, secure_options, library) == "25\n"
+
+
+PATCHED = """
+import json, sys
+{}
+from actcd import Client
+from actcd.client import Unavailable
+
+options = json.loads(sys.argv[1])
+for changed in (dict(), dict(ca=None), dict(server_name="other.test")):
+    with Client(**options | changed, timeout=60) as client:
+        try:
+            print(client.count(prefix="absent/"))
+        except Unavailable as error:
+            print("certificate is refused" in str(error))
+"""
+
+
+@pytest.mark.client
+@pytest.mark.parametrize("before", ["pass", "import actcd.client.tls"])
+@pytest.mark.parametrize(
+    "patch", ["import truststore as it; it.inject_into_ssl()", "import gevent.monkey as it; it.patch_all()"]
+)
+def test_servers_are_verified_after_ssl_is_patched(before, patch, secure_options):
+    assert output_of(PATCHED.format(f"{before}; {patch}"), secure_options).split() == ["0", "True", "True"]
+
+
+@pytest.mark.client
+def test_an_embedded_member_serves_tls_under_truststore():
+    program = """
+import truststore
+truststore.inject_into_ssl()
+from actcd.testing import Node
+with Node(tls=True, auth=True) as node:
+    print(node.client.put("a", "b"))
+"""
+    assert output_of(program) == "2\n"
+
+
+def output_of(program, *arguments):
     environment = {**os.environ, "PYTHONPATH": str(ROOT / "build" / "green")}
-    command = [sys.executable, "-W", "ignore", "-c", GREEN, member.endpoint, library]
+    command = [sys.executable, "-W", "ignore", "-c", program, *arguments]
     done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=200, check=False)
-    assert (done.returncode, done.stdout) == (0, "25\n"), done.stderr
+    assert done.returncode == 0, done.stderr
+    return done.stdout
