@@ -78,6 +78,8 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     if report.failed:
         for watched in item.stash.get(WATCHED, ()):
             report.sections.append((f"etcd {watched.node.endpoint}", watched.describe()))
+    if report.when == "teardown":  # pytest keeps each item until the end of the run
+        item.stash.get(WATCHED, []).clear()
     return report
 
 

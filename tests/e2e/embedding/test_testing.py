@@ -352,3 +352,24 @@ def test_a_cluster_has_a_client_and_so_has_a_recording():
             bob.put("b", bob.count(prefix="a"))
         assert bob.is_closed
         assert [call.client for call in history.calls if call.method.endswith("/Put")] == ["ann", "bob"]
+
+
+ENDED = """
+import gc, weakref
+
+nodes = []
+
+def test_first(etcd_node, etcd_cluster):
+    nodes.extend(map(weakref.ref, [etcd_node, *etcd_cluster.nodes]))
+
+def test_second():
+    gc.collect()
+    assert [node() for node in nodes] == [None] * 4
+"""
+
+
+def test_the_nodes_of_an_ended_test_are_freed(tmp_path):
+    (tmp_path / "test_it.py").write_text(ENDED)
+    command = [sys.executable, "-m", "pytest", "test_it.py"]
+    ran = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=100.0, check=False)
+    assert "2 passed" in ran.stdout, ran.stdout + ran.stderr
