@@ -1,10 +1,12 @@
-"""Conditions of transactions, such as ``Key("/a").version == 0``.  Pure."""
+"""Conditions of transactions, such as ``Key("/a").version == 0``."""
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING, Any, NoReturn, SupportsIndex
 
 from actcd.client.items import encode, interval
+from actcd.client.log import warn_once
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -102,10 +104,22 @@ class _Content(_Field):
         return self._compare(rpc.Compare.NOT_EQUAL, encode(other))
 
     def __lt__(self, other: Value) -> Condition:
-        return self._compare(rpc.Compare.LESS, encode(other))
+        return self._compare(rpc.Compare.LESS, _ordered(other))
 
     def __gt__(self, other: Value) -> Condition:
-        return self._compare(rpc.Compare.GREATER, encode(other))
+        return self._compare(rpc.Compare.GREATER, _ordered(other))
+
+
+def _ordered(operand: Value) -> bytes:
+    """Encode the operand of < or >.  Warn of a number, once for each line of the program."""
+    encoded = encode(operand)
+    if isinstance(operand, int):
+        frame = sys._getframe(2)  # noqa: SLF001 - inspect is slow to import
+        warn_once(
+            f"{frame.f_code.co_filename}:{frame.f_lineno}: etcd compares values as text, in which 9 > 100; "
+            "compare numbers in update() or transaction(), or store and compare texts of equal length, such as '009'"
+        )
+    return encoded
 
 
 class Key:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -17,7 +19,26 @@ def logger() -> Logger:
 
 def report(text: str, *, is_failure: bool) -> None:
     """Log an event that the client handles by itself, if the program has configured logging."""
-    import sys
-
     if "logging" in sys.modules and (found := logger()).hasHandlers():
         (found.warning if is_failure else found.info)("%s", text)
+
+
+@lru_cache(256)
+def warn_once(text: str) -> None:
+    """Warn of a mistake that a loop may repeat."""
+    logger().warning("%s", text)
+
+
+class AwaitReminder:
+    """Warns if its owner is dropped before it has started, as Python does for a coroutine."""
+
+    def __init__(self, method: str) -> None:
+        """Name the client's *method* that has returned the owner; empty for no warning."""
+        self._method = method
+
+    def dismiss(self) -> None:
+        self._method = ""
+
+    def __del__(self) -> None:
+        if (method := getattr(self, "_method", "")) and not sys.is_finalizing():
+            logger().warning("%s() was never awaited, and has had no effect; use 'await' or 'async with'", method)

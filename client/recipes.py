@@ -43,7 +43,10 @@ class Queueing(NamedTuple):
         )
 
     def older(self, revision: int) -> rpc.RangeRequest:
-        """Return the read of the newest rivals before *revision*.  If it reaches its limit, no place is free."""
+        """Return the read of the newest rivals before *revision*.  If it reaches its limit, no place is free.
+
+        It includes the values, because a read of keys alone may omit their leases.
+        """
         return rpc.RangeRequest(
             key=self.rivals,
             range_end=prefix_end(self.rivals),
@@ -51,7 +54,6 @@ class Queueing(NamedTuple):
             max_create_revision=revision - 1,
             sort_target=rpc.RangeRequest.CREATE,
             sort_order=rpc.RangeRequest.DESCEND,
-            keys_only=True,
         )
 
 

@@ -14,6 +14,7 @@ from actcd.client.drivers.aio import Background, Lock, Signal, Startable, curren
 from actcd.client.errors import Closed, EtcdError, TimedOut
 from actcd.client.forks import note_fork
 from actcd.client.items import Event, Item, Reload, decode, name_of
+from actcd.client.log import AwaitReminder
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -52,6 +53,7 @@ class AsyncCache(Startable, Mapping[str, Item]):
         self._is_started = self._is_closed = False
         self.after_fork()
         note_fork(self)
+        self._reminder = AwaitReminder("cache")
 
     def after_fork(self) -> None:
         """Start without the watch and the locks of the parent process."""
@@ -76,6 +78,7 @@ class AsyncCache(Startable, Mapping[str, Item]):
 
     async def start(self) -> None:
         """Load all keys, and follow their changes from then on."""
+        self._reminder.dismiss()
         async with self._starting:
             if not self._is_started:
                 await self._load()
@@ -86,6 +89,7 @@ class AsyncCache(Startable, Mapping[str, Item]):
 
     async def close(self) -> None:
         """Stop updating the cache; its contents stay."""
+        self._reminder.dismiss()
         self._is_closed = True
         if (watch := self._watch) is not None:
             await watch.close()

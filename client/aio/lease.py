@@ -15,7 +15,7 @@ from actcd.client.durations import seconds_of
 from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound, LeaseOverdue
 from actcd.client.items import name_of
 from actcd.client.lease_clock import LeaseClock, Renewal
-from actcd.client.log import logger
+from actcd.client.log import AwaitReminder, logger
 from actcd.client.methods import GRANT, KEEP_ALIVE, REVOKE
 from actcd.proto import rpc_pb2 as rpc
 
@@ -51,6 +51,7 @@ class AsyncLease(Startable):
         self._process_id = 0
         self._has_keys = False
         self._starting = Lock()
+        self._reminder = AwaitReminder("keep_lease" if existing_id else "")  # a new lease fails at its first use
 
     def __index__(self) -> int:
         if not self.id:  # 0 would put a key that never expires
@@ -87,6 +88,7 @@ class AsyncLease(Startable):
 
     async def start(self) -> None:
         """Request the lease, unless it is already granted."""
+        self._reminder.dismiss()
         async with self._starting:
             if not self.id:
                 await self._request()
@@ -113,6 +115,7 @@ class AsyncLease(Startable):
 
     async def close(self) -> None:
         """Revoke the lease, which deletes its keys.  If no member answers before its end, it expires."""
+        self._reminder.dismiss()
         if self._renewal is not None and self._process_id == os.getpid():
             self._process_id = 0
             await self._connections.renewer.revoke(self._renewal)

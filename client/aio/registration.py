@@ -11,7 +11,7 @@ from actcd.client.drivers.aio import Lock, Startable
 from actcd.client.errors import Closed
 from actcd.client.forks import note_fork
 from actcd.client.items import decode, name_of
-from actcd.client.log import report
+from actcd.client.log import AwaitReminder, report
 from actcd.client.methods import PUT
 from actcd.proto import rpc_pb2 as rpc
 
@@ -41,6 +41,7 @@ class AsyncRegistration(Startable):
         """The lease of the last attempt to put the key."""
         self._is_put = self._is_started = self._is_closed = False
         self._starting = Lock()
+        self._reminder = AwaitReminder("register")
 
     @property
     def is_registered(self) -> bool:
@@ -50,6 +51,7 @@ class AsyncRegistration(Startable):
 
     async def start(self) -> None:
         """Put the key, and keep it from then on.  Raises EtcdError if the first put fails."""
+        self._reminder.dismiss()
         self._connections.workers.resume()
         async with self._starting:
             if not (self._is_started or self._is_closed):
@@ -64,6 +66,7 @@ class AsyncRegistration(Startable):
 
     async def close(self) -> None:
         """Delete the key.  If no member answers, it expires."""
+        self._reminder.dismiss()
         self._is_closed = True
         if self._lease is not None:
             await self._lease.close()

@@ -24,6 +24,7 @@ from actcd.client.drivers.blocking import (
 from actcd.client.errors import Closed, EtcdError, TimedOut
 from actcd.client.forks import note_fork
 from actcd.client.items import Event, Item, Reload, decode, name_of
+from actcd.client.log import AwaitReminder
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -62,6 +63,7 @@ class Cache(Startable, Mapping[str, Item]):
         self._is_started = self._is_closed = False
         self.after_fork()
         note_fork(self)
+        self._reminder = AwaitReminder("cache")
 
     def after_fork(self) -> None:
         """Start without the watch and the locks of the parent process."""
@@ -86,6 +88,7 @@ class Cache(Startable, Mapping[str, Item]):
 
     def start(self) -> None:
         """Load all keys, and follow their changes from then on."""
+        self._reminder.dismiss()
         with self._starting:
             if not self._is_started:
                 self._load()
@@ -96,6 +99,7 @@ class Cache(Startable, Mapping[str, Item]):
 
     def close(self) -> None:
         """Stop updating the cache; its contents stay."""
+        self._reminder.dismiss()
         self._is_closed = True
         if (watch := self._watch) is not None:
             watch.close()

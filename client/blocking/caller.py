@@ -7,6 +7,8 @@ if there is only one endpoint: a load balancer behind it may send the next conne
 
 from __future__ import annotations
 
+import sys
+import warnings
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.client.blocking.line import LOST, Exchange, Line, Login
@@ -78,6 +80,16 @@ class Caller:
         self._connecting = Lock()
         self.shield = Shield()
         note_fork(self)
+
+    def __del__(self) -> None:
+        """End the connections of a client that was dropped without close()."""
+        channels = [each for each in getattr(self, "_channels", ()) if not each.is_closed]
+        if channels and not self.closing.count and not sys.is_finalizing():
+            for channel in channels:
+                channel.abandon()
+            text = f"unclosed etcd client of {channels[-1].endpoint}: call close(), or share one client in the program"
+            # The source shows tracemalloc where the client was made.  A recorded warning would keep `self` alive.
+            warnings.warn(text, ResourceWarning, stacklevel=1, source=self.candidates)
 
     def after_fork(self) -> None:
         """Start without connections: they belong to the parent process, as does the thread that may hold the lock."""

@@ -16,7 +16,7 @@ from actcd.client.durations import seconds_of
 from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound, LeaseOverdue
 from actcd.client.items import name_of
 from actcd.client.lease_clock import LeaseClock, Renewal
-from actcd.client.log import logger
+from actcd.client.log import AwaitReminder, logger
 from actcd.client.methods import GRANT, KEEP_ALIVE, REVOKE
 from actcd.proto import rpc_pb2 as rpc
 
@@ -52,6 +52,7 @@ class Lease(Startable):
         self._process_id = 0
         self._has_keys = False
         self._starting = Lock()
+        self._reminder = AwaitReminder("keep_lease" if existing_id else "")  # a new lease fails at its first use
 
     def __index__(self) -> int:
         if not self.id:  # 0 would put a key that never expires
@@ -88,6 +89,7 @@ class Lease(Startable):
 
     def start(self) -> None:
         """Request the lease, unless it is already granted."""
+        self._reminder.dismiss()
         with self._starting:
             if not self.id:
                 self._request()
@@ -114,6 +116,7 @@ class Lease(Startable):
 
     def close(self) -> None:
         """Revoke the lease, which deletes its keys.  If no member answers before its end, it expires."""
+        self._reminder.dismiss()
         if self._renewal is not None and self._process_id == os.getpid():
             self._process_id = 0
             self._connections.renewer.revoke(self._renewal)

@@ -4,7 +4,9 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING
+from weakref import ref
 
 from actcd.client.blocking.caller import Caller
 from actcd.client.errors import Closed, EtcdError
@@ -18,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from actcd.client.blocking.workers import Workers
-    from actcd.client.drivers.blocking import Background
+    from actcd.client.drivers.blocking import Background, Signal
     from actcd.client.durations import Duration
     from actcd.client.endpoints import Endpoint
 
@@ -42,7 +44,8 @@ class Membership:
     def start_syncing(self) -> None:
         """Start the periodic sync(), if the client has an interval for it."""
         if self._caller.settings.sync_interval_s and (self._syncing is None or not self._syncing.is_running):
-            self._syncing = self._workers.start(self._sync_periodically, "etcd endpoints")
+            work = partial(_sync_periodically, ref(self), self._caller.closing, self._caller.settings.sync_interval_s)
+            self._syncing = self._workers.start(work, "etcd endpoints")
 
     def sync(self, timeout_s: Duration | None) -> None:
         """Replace the endpoints by the addresses that the voting members announce."""
@@ -55,20 +58,23 @@ class Membership:
             report(f"the endpoints are now {', '.join(map(str, found))}", is_failure=False)
         self._caller.candidates.replace(found, self._shuffle)
 
-    def _sync_periodically(self) -> None:
-        while not self._caller.closing.wait(0, self._caller.settings.sync_interval_s):
-            try:
-                self.sync(None)
-            except Closed:
-                return
-            except (EtcdError, ValueError) as error:
-                report(f"cannot sync the endpoints: {error}", is_failure=True)
-
     def _shuffle(self, endpoints: list[Endpoint]) -> None:
         if len(endpoints) > 1 and not self._caller.settings.is_ordered:
             from random import SystemRandom  # programs may seed the shared generator
 
             SystemRandom().shuffle(endpoints)
+
+
+def _sync_periodically(weak: ref[Membership], closing: Signal, interval_s: float) -> None:
+    """Sync until the client is closed or dropped."""
+    while not closing.wait(0, interval_s) and (membership := weak()) is not None:
+        try:
+            membership.sync(None)
+        except Closed:
+            return
+        except (EtcdError, ValueError) as error:
+            report(f"cannot sync the endpoints: {error}", is_failure=True)
+        del membership
 
 
 def listed(caller: Caller, timeout_s: Duration | None) -> list[Endpoint]:

@@ -12,7 +12,7 @@ from actcd.client.drivers.blocking import Lock, Startable
 from actcd.client.errors import Closed
 from actcd.client.forks import note_fork
 from actcd.client.items import decode, name_of
-from actcd.client.log import report
+from actcd.client.log import AwaitReminder, report
 from actcd.client.methods import PUT
 from actcd.proto import rpc_pb2 as rpc
 
@@ -42,6 +42,7 @@ class Registration(Startable):
         """The lease of the last attempt to put the key."""
         self._is_put = self._is_started = self._is_closed = False
         self._starting = Lock()
+        self._reminder = AwaitReminder("register")
 
     @property
     def is_registered(self) -> bool:
@@ -51,6 +52,7 @@ class Registration(Startable):
 
     def start(self) -> None:
         """Put the key, and keep it from then on.  Raises EtcdError if the first put fails."""
+        self._reminder.dismiss()
         self._connections.workers.resume()
         with self._starting:
             if not (self._is_started or self._is_closed):
@@ -65,6 +67,7 @@ class Registration(Startable):
 
     def close(self) -> None:
         """Delete the key.  If no member answers, it expires."""
+        self._reminder.dismiss()
         self._is_closed = True
         if self._lease is not None:
             self._lease.close()

@@ -37,6 +37,8 @@ TICK_S: Final = 0.1
 """Seconds between checks for due leases while a response is awaited."""
 POLL_S: Final = 1.0
 """Seconds between checks whether the server has closed the idle connection."""
+IDLE_S: Final = 10.0
+"""Seconds without a lease after which the threads and their connection end.  They would keep a dropped client alive."""
 
 
 class Renewer:
@@ -63,7 +65,7 @@ class Renewer:
         self._callers: list[Caller] = []
         """One for each connection that renews the leases, the newest last."""
         self._choosing = Lock()
-        """Guards `_callers`."""
+        """Guards `_callers` and `_reporting`."""
         self._reporting: Background | None = None
         self._must_check = False
 
@@ -180,7 +182,14 @@ class Renewer:
                 if lease.clock.is_over(now_s):
                     self.remove(lease)
             next_s = min((lease.clock.ends_s for lease in leases if not lease.clock.is_over(now_s)), default=None)
-            self._changed.wait(seen_count, None if next_s is None else next_s - now_s)
+            if next_s is not None:
+                self._changed.wait(seen_count, next_s - now_s)
+            elif not self._changed.wait(seen_count, IDLE_S):
+                with self._choosing:
+                    if not self._leases:  # add() takes the lock after it has added its lease
+                        self._reporting = None
+                        self._close_callers()
+                        return
 
     # -- connections ---------------------------------------------------------------------------------------------------
 

@@ -14,7 +14,7 @@ from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import current, now
 from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, NotHeld, is_passing
 from actcd.client.items import encode, name_of, prefix_end
-from actcd.client.log import logger
+from actcd.client.log import logger, warn_once
 from actcd.client.recipes import created_at, is_first, revision_of
 from actcd.proto import rpc_pb2 as rpc
 
@@ -236,6 +236,11 @@ class Tenure:
                     lease.check()
                     raise LeaseLost(f"the key {name_of(queue.key(lease.id))} was deleted while it waited")
                 return mine.header.revision
+            if plain := next((kv.key for kv in older.kvs if not kv.lease), None):
+                warn_once(
+                    f"{self._name} waits for the key {name_of(plain)}, which has no lease and never expires; "
+                    f"keys below {name_of(queue.rivals)} count as holders, so choose a name that has no data below it"
+                )
             if queue.places_count == 1:  # only the next client in the queue looks again
                 watched = Watched(older.kvs[0].key, without_puts=True)
             else:

@@ -194,6 +194,13 @@ class Channel:
         self._is_draining = True
         self.apply(self.http2.retire)
 
+    def abandon(self) -> None:
+        """Retire the connection from a finalizer, which may run on any thread."""
+        try:
+            self._loop.call_soon_threadsafe(self.retire)
+        except RuntimeError:  # the loop is closed
+            self.retire()
+
     def drain(self, timeout_s: float) -> None:
         """Close the connection when its last call has ended, or after *timeout_s*."""
         if not self.http2.closed:

@@ -205,6 +205,10 @@ class Channel:
 
         self.apply(change)
 
+    def abandon(self) -> None:
+        """End the connection from a finalizer, which must not wait for a lock.  No thread uses it any more."""
+        self._end(_CLOSED)
+
     def close(self) -> None:
         """End the connection and all its calls."""
         self.apply(lambda: self._end(_CLOSED))
