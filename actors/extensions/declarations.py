@@ -6,13 +6,14 @@ They are read before the extension starts, so that routes are closed and prefixe
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from weakref import WeakValueDictionary
 
 from actcd.actors.extensions.checks import check_blocking
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Container, Mapping
 
     from google.protobuf.message import Message
 
@@ -26,6 +27,9 @@ HOOKS: Final = ("setup", "handle", "teardown", "on_start", "on_receive", "on_sto
 RPC: Final = "rpc"
 STREAM: Final = "stream"
 HTTP_METHODS: Final = ("GET", "POST", "PUT", "PATCH", "DELETE")
+
+_decorated: Final[WeakValueDictionary[tuple[str, str], Callable[..., Any]]] = WeakValueDictionary()
+"""The functions with declarations, by module and qualified name, even if another decorator hides them."""
 
 
 class DeclarationError(Exception):
@@ -53,6 +57,8 @@ class Declared(NamedTuple):
     """Each prefix, with the name of its method."""
     undecided: tuple[str, ...] = ()
     """Paths in the class's lists that are not declared public, but are open."""
+    mistakes: tuple[tuple[str, str], ...] = ()
+    """Each method whose declaration probably has no effect, with the remedy."""
 
     @property
     def paths(self) -> tuple[str, ...]:
@@ -110,6 +116,8 @@ def _route(route: Route) -> Callable[[F], F]:
 def _mark(declaration: object) -> Callable[[F], F]:
     def decorate(method: F) -> F:
         setattr(method, MARKS, (*getattr(method, MARKS, ()), declaration))
+        if inspect.isfunction(method):
+            _decorated[method.__module__, method.__qualname__] = method
         return method
 
     return decorate
@@ -147,7 +155,21 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
     if guards and make.leader_only:
         raise DeclarationError("a guard cannot be leader_only, because each member checks the writes that it receives")
     undecided = tuple(path for path in listed if path not in _paths(make, "public_routes"))
-    return Declared(tuple(dict.fromkeys(pages)), tuple(methods), tuple(streams), routes, tuple(guards), undecided)
+    mistakes = tuple(_mistakes(make, marked, guards))
+    return Declared(
+        tuple(dict.fromkeys(pages)), tuple(methods), tuple(streams), routes, tuple(guards), undecided, mistakes
+    )
+
+
+def _mistakes(make: type, marked: Container[str], guards: Iterable[tuple[bytes, str]]) -> Iterator[tuple[str, str]]:
+    for base in make.__mro__:
+        for name in vars(base):
+            if name not in marked and (base.__module__, f"{base.__qualname__}.{name}") in _decorated:
+                yield name, "another decorator hides this guard or route; use functools.wraps in that decorator"
+    for prefix, name in guards:
+        start, star, _ = prefix.decode(errors="replace").partition("*")
+        if star:
+            yield name, f"a guard takes a prefix, in which * matches only itself; use {start!r}"
 
 
 def _paths(make: type, name: str) -> list[str]:

@@ -16,7 +16,7 @@ from google.protobuf.message import DecodeError, Message
 from actcd.actors.extensions.checks import checked_status
 from actcd.actors.extensions.declarations import HTTP_METHODS, RPC, STREAM
 from actcd.actors.extensions.jobs import NO_REPLY
-from actcd.actors.extensions.log import log_failure
+from actcd.actors.extensions.log import log_failure, log_mistake
 from actcd.actors.extensions.values import Refused, Request, Response, Write
 from actcd.actors.messages.extension import (
     Caller,
@@ -68,6 +68,10 @@ class Handlers:
         self._streams: dict[int, StreamOpened] = {}
         self._failed: set[int] = set()
         """Tickets of refused streams, whose further messages are dropped."""
+        self._warned: set[str] = set()
+        """The methods whose result has caused a warning."""
+        for name, advice in declared.mistakes:
+            log_mistake(node.logger, name, advice)
 
     def take(self, message: object) -> bool:
         """Pass *message* to the method or follower that it belongs to. Return False if there is none."""
@@ -129,10 +133,21 @@ class Handlers:
                 request.method, request.headers = http.method, http.headers
                 request.query = _Query(parse_qsl(http.query, keep_blank_values=True))
                 try:
-                    self._respond(asked, self._methods[route.handler](request))
+                    result = self._methods[route.handler](request)
+                    self._warn_of_status(route.handler, result)
+                    self._respond(asked, result)
                 except Exception as error:  # noqa: BLE001 - fails this request
                     self._refuse(asked, self._status_of(route.handler, error))
         return True
+
+    def _warn_of_status(self, name: str, result: object) -> None:
+        """Warn once of Flask's ``return body, 404``."""
+        if type(result) is tuple and name not in self._warned:
+            match result:
+                case (_, int(status)) | (_, int(status), dict()) if 200 <= status <= 599:
+                    self._warned.add(name)
+                    advice = f"a tuple is sent as JSON with the status 200; return Response(body, {status}), or a list"
+                    log_mistake(self._node.logger, name, advice)
 
     def _respond(self, asked: PageRequest, result: object) -> None:
         if not isinstance(result, Response):

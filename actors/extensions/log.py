@@ -53,3 +53,8 @@ def log_failure(logger: structlog.stdlib.BoundLogger, handler: str, error: BaseE
     """Log an exception that the extension survives."""
     text, stacktrace = describe(error)
     logger.error("a handler of an extension raised an exception", handler=handler, error=text, stacktrace=stacktrace)
+
+
+def log_mistake(logger: structlog.stdlib.BoundLogger, handler: str, advice: str) -> None:
+    """Warn of code that is valid, but probably does not do what its author means."""
+    logger.warning("an extension probably has a mistake", handler=handler, advice=advice)

@@ -138,6 +138,7 @@ MESSAGES: Final = {
     "extension-guard-failed": ("a guard could not check a write"),
     "extension-guard-reported": ("a guard would refuse a write"),
     "extension-handler-failed": ("a handler of an extension raised an exception"),
+    "extension-mistake": "an extension probably has a mistake",
     "extension-open-routes": (
         "an extension serves clients without a login; require-login in its entry closes its routes"
     ),
