@@ -21,7 +21,7 @@ from actcd.actors.messages.common import Barrier, Tick
 from actcd.actors.runtime.actor import StartupProbe, deliver, mark_stopped, set_up
 from actcd.actors.runtime.actor_stats import ActorStats
 from actcd.actors.runtime.loop_errors import handle_loop_error
-from actcd.actors.runtime.message_trace import MessageTrace, TracedMailbox
+from actcd.actors.runtime.message_trace import MessageTrace
 from actcd.actors.runtime.scheduler import Scheduler
 from actcd.net import supervision
 from actcd.net.event_loop import EventLoop
@@ -72,6 +72,9 @@ class LoopMailbox:
 
     def tell(self, message: Any, /) -> None:
         """Append a message. Thread-safe."""
+        trace = self._dispatcher.trace
+        if trace is not None and self._dispatcher.is_current:
+            trace.count(self.load, message)
         # The message is appended before the flag is read, and the drain clears the flag before it takes messages, so
         # none is missed in a race.
         self.queue.append(message)
@@ -101,7 +104,11 @@ class LoopMailbox:
 
     def deliver(self, message: Any) -> Callable[[Any], None]:
         """Deliver a message through Pykka's hooks, and return the function for the next ones."""
-        deliver(self.actor, enveloped(message))
+        trace = self._dispatcher.trace
+        if trace is None:
+            deliver(self.actor, enveloped(message))
+        else:
+            trace.run_as(self.load, partial(deliver, self.actor, enveloped(message)))
         return self.renew_handle()
 
     def fail(self) -> None:
@@ -140,6 +147,9 @@ class InlineRef:
         if inbox.handle is None:
             inbox.tell(message)
         else:
+            trace = self._dispatcher.trace
+            if trace is not None:
+                trace.count(inbox.load, message)
             inbox.queue.append(message)
             self._dispatcher.hand_over(inbox)
 
@@ -211,8 +221,7 @@ class LoopDispatcher:
     def traced(self) -> MessageTrace:
         """Return the trace of messages between the actors, and keep tracing active. Call it on the loop's thread."""
         if self.trace is None:
-            mailboxes = [TracedMailbox(inbox.load, inbox.queue) for inbox in self._inboxes]
-            self.trace = MessageTrace(mailboxes, self.loop.time, self._end_trace)
+            self.trace = MessageTrace(self.loop.time, self._end_trace)
             self._renew_handles()
         self.trace.prolong()
         return self.trace

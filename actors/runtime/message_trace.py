@@ -1,28 +1,19 @@
 """Traces the messages between the actors of a shared loop, and their durations, while the result is being displayed.
 
-All messages of the loop's actors pass through this module then. Messages that appear in the mailboxes while an actor
-handles a message were sent by that actor. This requires a check of every mailbox for each message, but costs nothing
-while tracing is inactive. Belongs to the loop's thread.
+All messages of the loop's actors pass through this module then. A message that the loop's thread sends while an actor
+runs was sent by that actor. Those of other threads, such as the timer's, have no sender. Belongs to the loop's thread.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
-    from collections import deque
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
     from actcd.actors.runtime.actor_stats import ActorStats
 
 LOOK_S: Final = 10.0
-
-
-class TracedMailbox(NamedTuple):
-    """The parts of a mailbox that are needed for tracing."""
-
-    load: ActorStats
-    queue: deque[Any]
 
 
 class KindStats:
@@ -37,17 +28,16 @@ class KindStats:
 
 
 class MessageTrace:
-    """Counts messages between the actors of *mailboxes*. Ends LOOK_S after the last call of `prolong`.
+    """Counts messages between the actors of a loop. Ends LOOK_S after the last call of `prolong`.
 
     *now_s* is a monotonic clock. *end* is called while a message is being handled, to stop tracing the next ones.
     """
 
-    def __init__(self, mailboxes: Sequence[TracedMailbox], now_s: Callable[[], float], end: Callable[[], None]) -> None:
+    def __init__(self, now_s: Callable[[], float], end: Callable[[], None]) -> None:
         self.kinds: dict[tuple[ActorStats, str], KindStats] = {}
         """Statistics by receiver and type of message."""
         self.told: dict[tuple[ActorStats, ActorStats, str], int] = {}
         """Number of messages by sender, receiver and type."""
-        self._mailboxes = mailboxes
         self._now_s = now_s
         self._end = end
         self._ends_s = 0.0
@@ -60,9 +50,6 @@ class MessageTrace:
 
         def take(message: Any) -> None:  # each actor has its own message types
             kind = type(message).__name__
-            sender = self._handling
-            if sender is not None:  # sent by an actor of the same dispatcher and handled immediately
-                self._count(sender, actor, kind)
             began_s = self._now_s()
             self.run_as(actor, lambda: handle(message))
             ended_s = self._now_s()
@@ -87,16 +74,14 @@ class MessageTrace:
 
     def run_as(self, actor: ActorStats, step: Callable[[], None]) -> None:
         """Call *step*, and count the messages that it sends as sent by *actor*."""
-        before = [len(each.queue) for each in self._mailboxes]
         outer, self._handling = self._handling, actor
         try:
             step()
         finally:
             self._handling = outer
-        for length, (to, queue) in zip(before, self._mailboxes, strict=True):
-            for position in range(length, len(queue)):  # other threads may append at the same time
-                self._count(actor, to, type(queue[position]).__name__)
 
-    def _count(self, sender: ActorStats, told: ActorStats, kind: str) -> None:
-        key = sender, told, kind
-        self.told[key] = self.told.get(key, 0) + 1
+    def count(self, receiver: ActorStats, message: object) -> None:
+        """Count a message that the loop's thread sends, if an actor is running."""
+        if self._handling is not None:
+            key = self._handling, receiver, type(message).__name__
+            self.told[key] = self.told.get(key, 0) + 1

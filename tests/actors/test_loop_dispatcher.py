@@ -367,6 +367,27 @@ def test_messages_between_actors_are_counted_on_demand(crashes: Crashes) -> None
     assert journal == ["before", "one", "two", 3, "last", "after"]
 
 
+def test_an_actor_is_credited_only_with_its_own_messages(dispatcher):
+    """While it runs, the timer's thread sends a message, and so does an actor to which it hands one over."""
+    counter = Counter.start(dispatcher, [])
+    parrot = Parrot.start(dispatcher, counter)
+    parrot.ask(StartupProbe(), timeout=WAIT_S)
+    traces = []
+    counter.ask(lambda: traces.append(dispatcher.traced()), timeout=WAIT_S)
+
+    def work():
+        timer = threading.Thread(target=counter.tell, args=(1.0,))
+        timer.start()
+        timer.join()
+        dispatcher.inline_ref(parrot).tell("handed over")
+
+    counter.tell(work)
+    counter.ask(StartupProbe(), timeout=WAIT_S)
+    stop(counter, parrot)
+    counts = {(one.name, two.name, kind): n for (one, two, kind), n in traces[0].told.items()}
+    assert counts == {("Counter", "Parrot", "str"): 1, ("Parrot", "Counter", "str"): 1}
+
+
 def test_close_lets_waiting_coroutines_close_their_sockets(dispatcher):
     """An embedded member may stop while it waits for the response of another member."""
     waiting = threading.Event()
