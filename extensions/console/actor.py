@@ -210,7 +210,8 @@ class ConsoleActor(ExtensionActor):
         """Authenticate the user like any client, and start a session."""
         request = filled(pb.AuthenticateRequest(), question)
         name = request.name
-        await self._pending.call("/etcdserverpb.Auth/Authenticate", request, pb.AuthenticateResponse)
+        caller = Caller(visitor.caller.peer, ANONYMOUS)
+        await self._pending.call("/etcdserverpb.Auth/Authenticate", request, pb.AuthenticateResponse, caller)
         asked = visitor.asked
         if name not in asked.rules.users:
             raise Denied(503, "This member does not know the user yet. Please try again.")
@@ -225,6 +226,8 @@ class ConsoleActor(ExtensionActor):
         return {
             "member": self.node.member_name,
             "user": visitor.caller.identity.user,
+            # A certificate or a proxy's token would identify the next request again.
+            "can_log_out": visitor.asked.rules.enabled and visitor.asked.identity == ANONYMOUS,
             "auth": visitor.asked.rules.enabled,
             "changes": self._changes,
         }

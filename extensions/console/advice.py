@@ -23,6 +23,8 @@ class Notice(NamedTuple):
     text: str
     alarm: Mapping[str, object] | None = None
     """The alarm to disarm after the repair: an AlarmMember as JSON."""
+    is_severe: bool = False
+    """Whether requests fail because of it."""
 
 
 _ALARMS: Final = {
@@ -61,19 +63,24 @@ def notices(
 
     An alarm consists of a member id in hexadecimal and the alarm's name.  *members* are those of the overview.
     """
+    has_leader = any(each["role"] == "leader" for each in members)
+    if not has_leader:
+        yield _without_leader(members)
     names = {each["id"]: each["name"] for each in members}
-    for member, alarm in alarms:
+    for member, alarm in sorted(alarms, key=lambda each: each[1] != "CORRUPT"):
         what, text = _ALARMS[alarm]
         text = _REBUILT if follows_list and alarm == "CORRUPT" else text
         number = str(int(member, 16))
-        yield Notice(f"{names.get(number, 'A member')} {what}", text, {"memberID": number, "alarm": alarm})
-    if not any(each["role"] == "leader" for each in members):
         yield Notice(
-            "There is no leader",
-            "Without a leader there are no writes. More than half of the members must run and reach each other.",
+            f"{names.get(number, 'A member')} {what}", text, {"memberID": number, "alarm": alarm}, is_severe=True
         )
     if disk_full:
-        yield Notice("This member's disk is full", "It accepts only requests that free space.")
+        yield Notice("This member's disk is full", "It accepts only requests that free space.", is_severe=True)
+    for each in members:
+        if each["error"] and has_leader:
+            yield Notice(
+                f"{each['name']} does not respond", f"Check whether it runs, and read its log. {each['error']}"
+            )
     for archive in archives:
         if archive.lag_s > ARCHIVE_LAG_S:
             yield Notice(
@@ -83,10 +90,6 @@ def notices(
         elif archive.failing_count:
             yield Notice("A job of the archive fails", f"A restore from {archive.url} may fail. The log tells why.")
     for each in members:
-        if each["error"]:
-            yield Notice(
-                f"{each['name']} does not respond", f"Check whether it runs, and read its log. {each['error']}"
-            )
         sync_s = each["sync_s"]
         if isinstance(sync_s, float) and sync_s > SYNC_SLOW_S:
             yield Notice(
@@ -94,3 +97,22 @@ def notices(
                 f"One in a hundred syncs takes longer than {sync_s * 1000:.0f} ms; etcd recommends less than 10 ms. "
                 "Give it a disk of its own, or raise heartbeat-interval and election-timeout.",
             )
+
+
+def _without_leader(members: Sequence[Mapping[str, object]]) -> Notice:
+    """Return one notice for the missing leader and all members that do not respond."""
+    title = "There is no leader"
+    text = "Without a leader there are no writes. More than half of the members must run and reach each other."
+    voters = [each for each in members if each["role"] != "learner"]
+    responding_count, quorum = sum(not each["error"] for each in voters), len(voters) // 2 + 1
+    if responding_count < quorum:
+        title = "There is no quorum"
+        text = (
+            f"This member reaches {responding_count} of {len(voters)} voting members, and needs {quorum} for a leader "
+            "and for writes. Start the missing members, or repair the network to them."
+        )
+    if silent := [each for each in members if each["error"]]:
+        names = ", ".join(str(each["name"]) for each in silent)
+        title += f": {names} {'does' if len(silent) == 1 else 'do'} not respond"
+        text += "".join(f"\n{each['name']}: {each['error']}" for each in silent)
+    return Notice(title, text, is_severe=True)

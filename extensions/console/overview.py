@@ -174,5 +174,5 @@ class Overview:
             "status": status,
             "error": error,
             "round_trip_s": None if error else self._times[ROUND_TRIPS, f"{member.ID:x}"].quantile(0.5),
-            "sync_s": syncs.quantile(0.99),
+            "sync_s": None if error else syncs.quantile(0.99),
         }

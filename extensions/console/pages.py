@@ -125,8 +125,12 @@ class Pages:
         return {"changes": found.changes, "more": found.has_more, "earlier": found.has_earlier}
 
     async def tail(self, visitor: Visitor, question: Question) -> Answer:
-        """Return the changes in a range from *revision* on (0: now), once there are any or TAIL_S have passed."""
-        position = WatchPosition(whole(question, "revision"))
+        """Return the changes in a range from *revision* on, once there are any or TAIL_S have passed.
+
+        For 0, return the next revision at once, so that the page can repeat a failed request without a gap.
+        """
+        start_revision = whole(question, "revision")
+        position = WatchPosition(start_revision)
         token = self._pending.ask(
             lambda: self._node.watch(
                 binary(question, "key"),
@@ -138,7 +142,7 @@ class Pages:
         self._node.later(TAIL_S, Timeout(token))
         while True:
             match await reply_to(token):
-                case WatchUpdate(response=response) if response.events:
+                case WatchUpdate(response=response) if response.events or not start_revision:
                     self._node.close(token)
                     position.take(response)
                     events = [
@@ -155,7 +159,7 @@ class Pages:
                     position.take(response)
                 case StreamEnded(status=status, compact_revision=compacted):
                     if compacted:
-                        return {"events": [], "revision": str(compacted)}
+                        return {"events": [], "revision": str(compacted), "compacted": True}
                     raise Denied(STATUSES.get(status.code, 503), status.message)
                 case _:
                     self._node.close(token)

@@ -184,6 +184,30 @@ def test_changes_are_followed_live(server: Server, open_page: Callable[[str], An
     expect(events.first).to_contain_text("PUT live/later")
 
 
+@pytest.mark.parametrize("compacts", [False, True])
+def test_live_changes_continue_after_failed_requests(browser, tmp_path, compacts):
+    """The changes in between are shown, or else the gap."""
+    with (
+        running(Server(actcd(), tmp_path, extension())) as member,
+        connect(member.endpoint) as client,
+        visiting(browser, f"http://{member.endpoint}/console#keys") as page,
+    ):
+        failing = {"2"}
+        page.route(
+            "**/tail", lambda it: it.abort() if it.request.post_data_json["revision"] in failing else it.continue_()
+        )
+        page.get_by_role("button", name="Follow live").click()
+        expect(page.get_by_text("Interrupted, trying again")).to_be_visible()
+        for key in (b"a", b"b", b"c"):
+            client.kv.Put(pb.PutRequest(key=key))
+        if compacts:
+            client.kv.Compact(pb.CompactionRequest(revision=4))
+        failing.clear()
+        earlier = ["revisions 2 to 3 were compacted"] if compacts else ["PUT b", "PUT a"]
+        expect(page.locator(".events li")).to_contain_text(["PUT c", *earlier])
+        expect(page.get_by_text("Interrupted")).to_have_count(0)
+
+
 def test_the_tree_map_can_be_entered_and_shows_keys_as_text(server: Server, open_page: Callable[[str], Any]) -> None:
     name = "<img src=x onerror=alert(1)>/"
     with connect(server.endpoint) as client:
@@ -455,6 +479,7 @@ def test_a_cluster_as_in_the_readme(browser: Any, tmp_path: Path) -> None:
             next(each for each in cluster.running if each not in (leader, cluster.leader())).kill()
             dead = page.get_by_role("row").filter(has=page.locator(".role.unknown"))
             expect(dead.locator("td[data-heading='Round trip']")).to_have_text("\N{EN DASH}")
+            expect(dead.locator("td[data-heading='Disk sync, p99']")).to_have_text("\N{EN DASH}")
 
 
 def test_the_boxes_of_actors_are_explained(open_page: Callable[[str], Any]) -> None:
@@ -474,6 +499,7 @@ def test_without_a_majority_the_pages_say_so_and_then_recover(browser: Any, tmp_
                 seats[name].kill()
             expect(section).to_contain_text("There is no healthy majority.")
             expect(section.locator("code", has_text="actcd cluster recover")).to_be_visible()
+            expect(page.locator(".notice:not(.warning) h2")).to_have_text(["There is no quorum: b, c do not respond"])
             notice = page.locator("main").get_by_role("alert")
             for title, heading in (("Leases", "Leases"), ("Access", "Users and roles")):
                 page.get_by_role("link", name=title).click()

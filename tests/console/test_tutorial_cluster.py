@@ -49,6 +49,7 @@ def test_every_view(browser, case):
     cluster.administer("actcd put /shop/session 1 --lease $(actcd lease grant 3600 | cut -d' ' -f2)")
     with console_of(browser, cluster, person, 1) as page:
         expect(page.locator("header nav a")).to_have_text(list(VIEWS))
+        expect(page.locator("#visitor")).to_have_text("" if cluster.is_open else person.user)  # without "Log out"
         for title, (result, refusal) in VIEWS.items():
             page.locator("header nav a", has_text=title).click()
             expect(page.locator("header [aria-current]")).to_have_text(title)

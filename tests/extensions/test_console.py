@@ -202,12 +202,30 @@ def test_advice_names_the_member_and_the_alarm_to_disarm() -> None:
     assert list(notices([], [well], disk_full=False)) == []
     found = list(notices([("11", "NOSPACE")], [{**well, "role": "follower", "sync_s": 0.25}], disk_full=True))
     assert [each.title for each in found] == [
-        "m1 has no space left",
         "There is no leader",
+        "m1 has no space left",
         "This member's disk is full",
         "m1 has a slow disk",
     ]
-    assert found[0].alarm == {"memberID": "17", "alarm": "NOSPACE"}
+    assert [each.is_severe for each in found] == [True, True, True, False]
+    assert found[1].alarm == {"memberID": "17", "alarm": "NOSPACE"}
+
+
+@pytest.mark.parametrize(
+    ("roles", "title"),
+    [
+        ("follower unknown unknown", "There is no quorum: m1, m2 do not respond"),
+        ("follower learner unknown", "There is no quorum: m2 does not respond"),
+        ("follower follower unknown", "There is no leader: m2 does not respond"),
+        ("leader follower unknown", "m2 does not respond"),
+    ],
+)
+def test_one_notice_names_the_cause_and_the_missing_members(roles, title):
+    members = [
+        {"id": str(at), "name": f"m{at}", "role": role, "error": "Silent." if role == "unknown" else "", "sync_s": None}
+        for at, role in enumerate(roles.split())
+    ]
+    assert [each.title for each in notices([], members, disk_full=False)] == [title]
 
 
 def test_an_archive_that_is_far_behind_is_a_problem() -> None:

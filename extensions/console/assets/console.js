@@ -124,8 +124,8 @@ function begin() {
     session = await ask("session");
     document.title = `${session.member} – actcd`;
     document.getElementById("member").textContent = session.member;
-    visitor.replaceChildren(...(session.user
-      ? [`${session.user} `, h("button", { onclick: () => attempt(async () => { await ask("logout"); login(); }) }, "Log out")] : []));
+    const logout = h("button", { onclick: () => attempt(async () => { await ask("logout"); login(); }) }, "Log out");
+    visitor.replaceChildren(session.user, ...(session.can_log_out ? [" ", logout] : []));
     open();
   });
 }

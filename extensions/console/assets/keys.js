@@ -206,11 +206,34 @@ export default {
         pause.textContent = paused ? "Continue" : "Pause";
       } }, "Pause");
       fill(shown, h("h2", {}, "Live"), state, h("p", {}, pause), events);
+      let hasFailed = false;
       for (let from = "0"; !gone.signal.aborted && events.isConnected;) {
-        const answer = await ask("tail", { ...below(prefix), revision: from }, gone.signal);
+        let answer;
+        try {
+          if (hasFailed) {
+            await ask("session", {}, gone.signal); // a request for changes may have to wait long for its response
+            state.textContent = `Changes ${where}, the newest first`;
+            hasFailed = false;
+          }
+          answer = await ask("tail", { ...below(prefix), revision: from }, gone.signal);
+        } catch (error) {
+          if (gone.signal.aborted || (error.status >= 400 && error.status < 500 && error.status !== 429)) {
+            state.textContent = "Changes are no longer followed.";
+            pause.remove();
+            throw error;
+          }
+          hasFailed = true;
+          state.textContent = `Interrupted, trying again. ${error.message}`;
+          await new Promise((resolve) => setTimeout(resolve, 1000));
+          continue;
+        }
         if (paused) {
           await paused;
           if (gone.signal.aborted || !events.isConnected) break;
+        }
+        if (answer.compacted) {
+          events.prepend(h("li", { class: "refused" },
+            `Changes may be missing here: revisions ${whole(from)} to ${whole(String(BigInt(answer.revision) - 1n))} were compacted.`));
         }
         from = answer.revision;
         if (answer.events.length) state.textContent = `Changes ${where}, the newest first`;

@@ -94,7 +94,7 @@ export default {
         ? table(["Ended", "Request", "Took", "Waited for", "Client"], answer.slow.slice(0, 20).map((each) => [
           new Date(each.ended_s * 1000).toLocaleTimeString(), each.method.split(".").at(-1), seconds(each.took_s), each.waited_for || "unknown", each.peer]))
         : h("p", { class: "quiet" }, "None recently."));
-      fill(notices, ...answer.notices.map((notice) => h("article", { class: "notice" },
+      fill(notices, ...answer.notices.map((notice) => h("article", { class: notice.is_severe ? "notice" : "notice warning" },
         h("h2", {}, notice.title), h("p", {}, notice.text), page.session.changes && notice.alarm
           && h("button", { onclick: () => changing.disarm(page, notice.alarm, notice.title) }, "Disarm"))));
     });

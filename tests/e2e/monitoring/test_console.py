@@ -11,8 +11,10 @@ import pytest
 
 from actcd.proto import rpc_pb2 as pb
 from actcd.release import VERSION
+from actcd.testing import Node
 from tests.e2e.client import connect
 from tests.e2e.cluster import Cluster
+from tests.e2e.extensions.helpers import logged
 from tests.e2e.harness import Server, actcd, real_etcd, running, wait_for
 
 if TYPE_CHECKING:
@@ -96,3 +98,15 @@ def test_the_overview_needs_no_login_at_the_other_member(other, tmp_path):
         wait_for(lambda: roles() == {"leader", "follower"}, 60.0, "both members have their roles")
         cluster.members[1].kill()
         wait_for(lambda: "unknown" in roles(), 60.0, "the other member is missed")
+
+
+def test_a_failed_login_is_logged_with_the_address_of_the_browser():
+    with (
+        Node(extensions=[{"actor": "actcd.extensions.console.actor:ConsoleActor"}], auth=True) as node,
+        closing(HTTPConnection(node.endpoint, timeout=30.0)) as connection,
+    ):
+        connection.request("POST", "/console/api/login", '{"name": "root", "password": "?"}', {"content-type": JSON})
+        port = connection.sock.getsockname()[1]
+        assert b"authentication failed" in connection.getresponse().read()
+        wait_for(lambda: logged(node, "login-failed"), 30.0, "the failure is logged")
+        assert f"127.0.0.1:{port}" in logged(node, "login-failed")[0]
