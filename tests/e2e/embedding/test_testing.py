@@ -370,6 +370,6 @@ def test_second():
 
 def test_the_nodes_of_an_ended_test_are_freed(tmp_path):
     (tmp_path / "test_it.py").write_text(ENDED)
-    command = [sys.executable, "-m", "pytest", "test_it.py"]
+    command = [sys.executable, "-m", "pytest", "-p", "no:randomly", "test_it.py"]
     ran = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=100.0, check=False)
     assert "2 passed" in ran.stdout, ran.stdout + ran.stderr
