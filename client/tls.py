@@ -126,4 +126,5 @@ def _unusable(files: TlsFiles, error: Exception) -> ValueError:
 
 def settled_context() -> ssl.SSLContext:
     """Return the context of sessions whose handshake is over: it inspects no messages."""
-    return StandardContext(ssl.PROTOCOL_TLS_CLIENT)
+    context: ssl.SSLContext = StandardContext(ssl.PROTOCOL_TLS_CLIENT)
+    return context
