@@ -106,7 +106,7 @@ test-upgrade: compiled ## data, archives and programs of the previous release; r
 	$(PYTEST) $(PARALLEL) 2 -o faulthandler_timeout=0 --suite=upgrade
 
 test-client: compiled reference ## the Python client with etcd, behind nginx and HAProxy, under gevent, and as a package
-	$(INSTALL) --target build/green eventlet gevent gunicorn nest_asyncio
+	$(INSTALL) --target build/green eventlet gevent gunicorn nest_asyncio truststore
 	$(PYTEST) $(PARALLEL) 3 --suite=client
 
 # SCREENSHOTS=docs also renews the pictures in the documents.
