@@ -167,6 +167,14 @@ def _filled(path: Path, parts: Mapping[str, str]) -> str:
     return text
 
 
+def _grpcio(speed: Results) -> str:
+    factors = {each.row: each.factor for each in speed.figures}
+    return (
+        f"One member in that shape serves {factors['grpcio']:.1f} times etcd's puts, {factors['grpcio-ranges']:.1f} "
+        f"times its reads, and {factors['grpcio-watch']:.1f} times its watch events."
+    )
+
+
 def documents(speed: Results, faults: Results) -> Mapping[Path, str]:
     """Return the content that each document must have."""
     page, readme, figures = DOCS / "benchmark.md", DOCS.parent / "README.md", _compared(speed)
@@ -184,7 +192,7 @@ def documents(speed: Results, faults: Results) -> Mapping[Path, str]:
     bars = {each.name: each.factor for each in figures if each.winner and each.factor}
     return {
         page: _filled(page, parts),
-        readme: _filled(readme, {"summary": parts["summary"]}),
+        readme: _filled(readme, {"summary": parts["summary"], "grpcio": _grpcio(speed)}),
         page.with_suffix(".svg"): chart.draw(bars),
     }
 
