@@ -138,7 +138,9 @@ def test_invalid_calls_get_the_same_errors(server: Server, etcd: Server, seed: i
         payload = BadBytes(random).message(method.input_type)
         metadata = random.choice(METADATA)
         message = message_in(method, payload)
-        if message is not None and not is_harmless(message):
+        # A long name also ends etcd if it is not UTF-8, so that protobuf cannot read it.
+        may_end_etcd = method.name in {"RoleAdd", "UserAdd"} and len(payload) > 32768
+        if may_end_etcd if message is None else not is_harmless(message):
             ours.call(method, payload, metadata)
             continue
         merges = message is not None and repeats_oneof_member(method.input_type, payload)
