@@ -47,6 +47,11 @@ def as_owner(model: Path | None, folder: Path) -> Iterator[Path]:
         undo.callback(os.close, previous)
         os.chdir(folder)
         undo.callback(os.chdir, previous)
+        found = Path().stat()
+        if found.st_uid == owner.st_uid and ~found.st_mode & stat.S_IRWXU:  # read-only, which its owner may change
+            with suppress(OSError):
+                Path().chmod(stat.S_IMODE(found.st_mode) | stat.S_IRWXU)
+                undo.callback(Path().chmod, stat.S_IMODE(found.st_mode))
         own_groups, own_group = os.getgroups(), os.getegid()
         with suppress(OSError, ValueError):  # some user namespaces forbid only this, and macOS limits their number
             os.setgroups(_groups_of(owner.st_uid))

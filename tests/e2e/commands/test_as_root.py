@@ -129,6 +129,19 @@ def test_a_writer_that_runs_as_root_keeps_its_archive(tmp_path):
     assert owners(tmp_path) == {0}
 
 
+@pytest.mark.parametrize("umask", [0o022, 0o177, 0o277])
+def test_a_command_writes_into_a_read_only_folder_of_the_service_under_any_umask(tmp_path, umask):
+    os.chown(tmp_path, *SERVICE)
+    tmp_path.chmod(0o550)
+    before = os.umask(umask)
+    try:
+        objects_at(str(tmp_path)).put("0001/base/first", b"")
+    finally:
+        os.umask(before)
+    assert owners(tmp_path) == {SERVICE[0]}
+    assert tmp_path.stat().st_mode & 0o777 == 0o550
+
+
 @pytest.mark.parametrize("path", ["link/file", "link/folder/file"])
 def test_a_command_writes_only_where_the_owner_of_the_archive_may(tmp_path, path):
     archive, private = tmp_path / "archive", tmp_path / "private"
