@@ -31,7 +31,7 @@ def seats(tmp_path):
 
 
 def overview(seat):
-    with closing(HTTPConnection(seat.endpoint, timeout=PATIENCE_S)) as connection:
+    with closing(HTTPConnection(seat.http_endpoint, timeout=PATIENCE_S)) as connection:
         connection.request("POST", "/console/api/overview", "{}", {"content-type": "application/json"})
         return json.loads(connection.getresponse().read())
 
