@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import socket
-from contextlib import closing
+import sys
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.buckets.objects import open_objects
+from actcd.archive.buckets.places import read_place
 from actcd.archive.errors import ArchiveError
+from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.timelines.retention import Policy
 from actcd.archive.writing.on_demand import add_base
 from actcd.archive.writing.options import BASE_EVERY_S, EVERY_S, Options
@@ -81,10 +85,22 @@ def _adopt(given: Invocation) -> None:
     )
 
 
+def warn_of_other_owner(url: str) -> None:
+    """Warn root before it writes to another user's archive, because a writer keeps its files."""
+    _, folder, _ = read_place(url)
+    with suppress(OSError):
+        if folder and not os.geteuid() and (owner := Path(folder, IDENTITY).stat().st_uid):
+            sys.stderr.write(
+                f"warning: this archive belongs to the user {owner}, who cannot read the files that root adds; "
+                "run the command as that user\n"
+            )
+
+
 def _run(given: Invocation) -> None:
     url, options = _url(given), _options(given)
     settings = client_settings(settings_of(given))
     try:
+        warn_of_other_owner(url)
         recording = Recording(ClientSource(settings), open_objects(url), options, make_logger(Logging()))
         if given[METRICS]:
             from actcd.cli.archive.metrics import serve_metrics

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import signal
 from contextlib import contextmanager
 
@@ -102,6 +103,9 @@ def test_every_command(case):
         has_right_code = row.lasts if code is None else bool(code) == (is_refused or row.fails)
         if not has_right_code or not re.search(pattern, output, re.MULTILINE) or "Traceback" in output:
             faults.append(f"$ actcd {row.line}\n{output[-700:]}[exit {code}, expected {pattern!r}]")
+        if person == MACHINE_ROOT and row.line == "archive run second":  # a writer keeps its own archive
+            assert {path.stat().st_uid for path in (cluster.home / "second").rglob("*")} == {0}
+            shutil.rmtree(cluster.home / "second")
         assert cluster.foreign_files() == [], row.line
     assert not faults, "\n".join(faults)
 

@@ -11,6 +11,7 @@ from actcd.archive.buckets.objects import Folder, open_objects
 from actcd.archive.errors import Denied
 from actcd.archive.format.catalog import IDENTITY
 from actcd.cli.archive.common import objects_at
+from actcd.cli.archive.run import warn_of_other_owner
 from actcd.cli.cluster.asking import QUIET
 from actcd.cli.data.owners import give_to_owner
 from actcd.cli.tools import programs
@@ -180,3 +181,11 @@ def test_only_a_command_generates_certificates_for_the_owner_of_the_data_directo
     os.chown(tmp_path, *SERVICE)
     self_signed(tmp_path / "fixtures/peer", ["localhost"], 1, QUIET, tmp_path if is_command else None)
     assert owners(tmp_path) == {2379 if is_command else 0}
+
+
+@pytest.mark.parametrize("owner", [0, 2379])
+def test_roots_writer_warns_of_the_archive_of_a_service(tmp_path, owner, capsys):
+    (tmp_path / IDENTITY).touch()
+    os.chown(tmp_path / IDENTITY, owner, owner)
+    warn_of_other_owner(str(tmp_path))
+    assert ("run the command as that user" in capsys.readouterr().err) == bool(owner)
