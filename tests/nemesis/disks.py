@@ -26,16 +26,20 @@ class SmallDisk:
         self._run("mount", "-t", "tmpfs", "-o", f"size={SIZE},mode=700", "tmpfs", str(folder))
 
     def fill(self, left_bytes: int) -> None:
-        """Use all space except *left_bytes*. Concurrent writes may make several attempts necessary."""
+        """Use all space except *left_bytes*, in pieces: a concurrent write makes an allocation fail as a whole."""
+
+        def room_bytes() -> int:
+            return shutil.disk_usage(self._folder).free - left_bytes
+
         with self._ballast.open("wb") as file:
-            while (room_bytes := shutil.disk_usage(self._folder).free - left_bytes) > 0:
+            at, end = 0, room_bytes()
+            while (size_bytes := min(end - at, room_bytes(), 1 << 20)) > 0:
                 try:
-                    os.posix_fallocate(file.fileno(), 0, room_bytes)
+                    os.posix_fallocate(file.fileno(), at, size_bytes)
+                    at += size_bytes
                 except OSError as error:
                     if error.errno != errno.ENOSPC:
                         raise
-                else:
-                    break
 
     def clear(self) -> None:
         """Release the space."""
