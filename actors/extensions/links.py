@@ -33,6 +33,10 @@ class _MemberEnd(socket.socket):
     def getpeername(self) -> str:
         return self.peer
 
+    def __del__(self) -> None:
+        """Close without a ResourceWarning: a member that stops drops the message that carries this socket."""
+        self.close()
+
 
 class Links:
     """Creates the clients of one instance."""
