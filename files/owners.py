@@ -33,9 +33,9 @@ def model_for(path: Path) -> Path | None:
 def as_owner(model: Path | None, folder: Path) -> Iterator[Path]:
     """If this is root, act as the owner of *model* during this context. Provide the path to use for *folder*.
 
-    A link then leads to no place where that user may not write. Root enters *folder* first, because the user may be
-    unable to reach it, as with a container's volume on its host. Both changes affect the whole process, so meanwhile
-    it must use no other files, and import nothing.
+    The kernel then checks that user's permissions, also behind symbolic links. Root enters *folder* first, because the
+    user may be unable to reach it, as with a container's volume on its host. The user and the working directory change
+    for the whole process, so it must use no other files and import nothing until the context ends.
 
     Root stays root if the system refuses the change: without capabilities, or for a user outside the user namespace.
     """

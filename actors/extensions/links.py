@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class _MemberEnd(socket.socket):
-    """Gives the member the address of the client for which the extension acts."""
+    """The member's socket of a pair. Its peer address is that of the extension's caller."""
 
     peer = PEER
 
