@@ -415,7 +415,7 @@ def bind_listeners(config: Config, transport: MemberTls, resources: ExitStack) -
 
     def for_clients(urls: tuple[Url, ...], serves: ListenerRole) -> ClientListener:
         security = client_security(config, urls, serves, transport)
-        if config.own.engine == "native" or serves in {ListenerRole.HTTP, ListenerRole.METRICS}:
+        if config.own.engine == "native" or serves is not ListenerRole.GRPC:
             return ClientListener(urls, opened(urls[0]), serves, security)
         port = listen_with_grpcio(config, urls[0], security)
         resources.callback(port.close_if_unused)
