@@ -18,7 +18,7 @@ RUN groupadd --gid 2379 actcd && useradd --system --uid 2379 --gid 2379 --no-cre
     && install --directory --owner actcd --mode 700 /var/lib/actcd \
     && install --directory --owner actcd /var/lib/etcd /var/etcd /etcd /etcd-data /etcd_data /data /data.etcd /default.etcd \
     && install --directory --owner actcd --mode 775 /bitnami/etcd /bitnami/etcd/data
-# The programs of etcd's and Bitnami's images. actcd acts by the name of the link (cli/image/programs.py).
+# The programs of etcd's and Bitnami's images. actcd acts by the name of the link (actcd/cli/image/programs.py).
 RUN mkdir --parents /opt/bitnami/etcd/bin /opt/bitnami/scripts/etcd \
     && for name in etcd etcdctl etcdutl actcd-entrypoint actcd-health; do ln -s /opt/actcd/bin/actcd /usr/local/bin/$name; done \
     && for name in entrypoint run healthcheck; do ln -s /opt/actcd/bin/actcd /opt/bitnami/scripts/etcd/$name.sh; done \

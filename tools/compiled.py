@@ -79,7 +79,7 @@ COMPILER: Final = os.environ.get("CC", "cc").split()
 FLAGS: Final = ["-O1", "-g0", "-w", "-fPIC", "-fwrapv", "-fvisibility=hidden", "-DNDEBUG"]
 LINK: Final = ["-bundle", "-undefined", "dynamic_lookup"] if sys.platform == "darwin" else ["-shared", "-s"]
 ROOT: Final = Path(__file__).resolve().parents[1]
-"""The checkout or unpacked sdist.  In both, the folder actcd has the packages; in a checkout they are links."""
+"""The checkout or unpacked sdist.  In both, the folder actcd has the packages; in a checkout, some are links."""
 
 CACHED_MAX: Final = 5
 """Number of compiled libraries to keep for other checkouts and installations of the same sources, of 5 MB each.

@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Final
 
 ROOT: Final = Path(__file__).resolve().parents[1]
-SOURCE: Final = ROOT / "client" / "aio"
-MADE: Final = ROOT / "client" / "blocking"
+SOURCE: Final = ROOT / "actcd" / "client" / "aio"
+MADE: Final = ROOT / "actcd" / "client" / "blocking"
 
 RULES: Final = [
     (re.compile(pattern), replacement)
@@ -71,7 +71,7 @@ def main() -> None:
     wanted = made()
     there = {path.name: path.read_text() for path in MADE.glob("*.py") if path.name != "__init__.py"}
     if "--check" in sys.argv[1:]:
-        sys.exit("client/blocking/ is out of date: run python tools/genclient.py" if wanted != there else 0)
+        sys.exit("actcd/client/blocking/ is out of date: run python tools/genclient.py" if wanted != there else 0)
     for name in there.keys() - wanted.keys():
         (MADE / name).unlink()
     for name, text in wanted.items():

@@ -1,6 +1,6 @@
 """Generate docs/compatibility.md: the whole interface of etcd 3.7, and its state in actcd.
 
-``python tools/genfeatures.py`` writes the page.  etcd's interface is listed in tools/etcd_3_7.json.  actcd's comes from
+``python -m tools.genfeatures`` writes the page.  etcd's interface is listed in tools/etcd_3_7.json.  actcd's comes from
 the routes, settings, feature gates and metrics that the server itself uses.
 """
 
@@ -285,7 +285,7 @@ def page() -> str:
     missing_rpcs = [name for name, state in rpc_rows(etcd["rpcs"]) if state == NOT_YET]
     parts = [
         "# Compatibility with etcd 3.7\n\nThis page compares actcd with the whole interface of ",
-        f"{etcd['source']}. `python tools/genfeatures.py` generates it from the tables that the server uses.\n\n",
+        f"{etcd['source']}. `python -m tools.genfeatures` generates it from the tables that the server uses.\n\n",
         f"actcd reports the version {SERVER_VERSION} to clients, which enable features by it. ",
         f"Of that release's RPCs, {', '.join(f'`{name}`' for name in missing_rpcs)} are missing.\n\n"
         if missing_rpcs

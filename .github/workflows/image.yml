@@ -5,7 +5,7 @@ on:
   workflow_call:
   workflow_dispatch:
   pull_request:
-    paths: [Containerfile, .dockerignore, constraints.txt, "cli/**", "config/**", "tests/image/**"]
+    paths: [Containerfile, .dockerignore, constraints.txt, "actcd/cli/**", "config/**", "tests/image/**"]
 
 permissions:
   contents: read

@@ -13,9 +13,9 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 LIB: Final = "actcd_client/lib/actcd"
 MODULES: Final = (
-    "actcd/__init__.py",
-    "actcd/moved.py",
-    "actcd/py.typed",
+    "__init__.py",
+    "moved.py",
+    "py.typed",
     "client/**/*.py",
     "core/__init__.py",
     "core/watch_position.py",
@@ -49,8 +49,8 @@ class SourcesHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
             return
         build_data["force_include"][str(repository / "LICENSE")] = "actcd_client/LICENSE"
         for pattern in MODULES:
-            # In actcd's source package, the top-level folders are inside actcd/.
-            paths = sorted(repository.glob(pattern)) or sorted(repository.glob(f"actcd/{pattern}"))
+            # actcd/proto is a link, which pip does not restore from a ZIP, nor git on Windows.
+            paths = sorted(repository.glob(f"actcd/{pattern}")) or sorted(repository.glob(pattern))
             if not paths:
                 raise FileNotFoundError(f"{repository} has no {pattern}: actcd-client is built in actcd's repository")
             for path in paths:

@@ -8,6 +8,7 @@ from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+PACKAGE = ROOT / "actcd"
 MAY_IMPORT = {
     "archive": {"actors", "client", "config", "core", "files", "net", "proto", "storage"},
     "client": {"core", "files", "net", "proto"},
@@ -86,6 +87,17 @@ def _running(node: ast.AST) -> list[ast.AST]:
     return nodes
 
 
-def modules(layer: str) -> list[Path]:
-    """Return the modules of *layer* that are not generated."""
-    return [path for path in sorted((ROOT / layer).rglob("*.py")) if "_pb2" not in path.name]
+def modules(folder: str, base: Path = PACKAGE) -> list[Path]:
+    """Return the modules of *folder* that are not generated."""
+    found = [path for path in sorted((base / folder).rglob("*.py")) if "_pb2" not in path.name]
+    assert found, f"{base / folder} has no modules, so a check of them would pass"
+    return found
+
+
+def all_modules() -> list[Path]:
+    """Return the modules of all layers, the tests and the tools."""
+    return [
+        *(path for layer in MAY_IMPORT for path in modules(layer)),
+        *modules("tests", ROOT),
+        *modules("tools", ROOT),
+    ]

@@ -9,7 +9,7 @@ import zipfile
 
 import pytest
 
-from tests.tidy.sources import ROOT, _running, parsed
+from tests.tidy.sources import PACKAGE, ROOT, _running, parsed
 
 FOLDER = ROOT / "packaging" / "client"
 LIBRARIES = {"google", "hpack", "dns", "cryptography", "torch"}
@@ -19,7 +19,7 @@ LIBRARIES = {"google", "hpack", "dns", "cryptography", "torch"}
 def test_its_modules_import_only_each_other_and_its_dependencies():
     pytest.importorskip("hatchling")
     patterns = runpy.run_path(str(FOLDER / "hatch_build.py"))["MODULES"]
-    paths = {path for pattern in patterns for path in ROOT.glob(pattern) if path.suffix == ".py"}
+    paths = {path for pattern in patterns for path in PACKAGE.glob(pattern) if path.suffix == ".py"}
     missing = set()
     for path in paths:
         for node in _running(parsed(path)):
@@ -28,7 +28,7 @@ def test_its_modules_import_only_each_other_and_its_dependencies():
                 names = [node.module, *(f"{node.module}.{alias.name}" for alias in node.names)]
             for name in names:
                 top = name.partition(".")[0]
-                module = ROOT.joinpath(*name.split(".")).with_suffix(".py").resolve()
+                module = ROOT.joinpath(*name.split(".")).with_suffix(".py")
                 is_left_out = module.exists() and module not in paths
                 if is_left_out or top not in {"actcd", *LIBRARIES, *sys.stdlib_module_names}:
                     missing.add(f"{path.relative_to(ROOT)} imports {name}")

@@ -9,7 +9,7 @@ from tools.genfeatures import ETCD, ETCDCTL, NOT_YET, PAGE, SECTIONS, WORKS, pag
 
 def test_the_page_is_fresh() -> None:
     """An outdated table would promise removed features, or lack new ones."""
-    assert PAGE.read_text() == page(), "run: python tools/genfeatures.py"
+    assert PAGE.read_text() == page(), "run: python -m tools.genfeatures"
 
 
 def test_a_section_has_each_difference_once_and_then_the_names_that_work():

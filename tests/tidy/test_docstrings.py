@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import re
 
-from tests.tidy.sources import MAY_IMPORT, ROOT, modules, parsed
+from tests.tidy.sources import MAY_IMPORT, ROOT, all_modules, modules, parsed
 
 ELSEWHERE = re.compile(r"See [\w.`]+(\(\))?\.?")
 MODULE = re.compile(r"\w+\.py\b")
@@ -26,7 +26,7 @@ def test_no_docstring_only_points_elsewhere() -> None:
 
 def test_named_modules_exist() -> None:
     """Renaming a module must not leave its old name in docstrings."""
-    names = {path.name for layer in (*MAY_IMPORT, "tests", "tools") for path in modules(layer)}
+    names = {path.name for path in all_modules()}
     missing = [
         f"{path.relative_to(ROOT)} names {name}"
         for layer in MAY_IMPORT

@@ -11,7 +11,7 @@ import pytest
 
 from actcd.core import errors
 from actcd.services.errors import CODES
-from tests.tidy.sources import EXCEPTIONS, MAY_IMPORT, ROOT, _running, modules, parsed
+from tests.tidy.sources import EXCEPTIONS, MAY_IMPORT, PACKAGE, ROOT, _running, all_modules, modules, parsed
 from tools import genclient
 
 if TYPE_CHECKING:
@@ -70,7 +70,7 @@ def test_imports_point_one_way(layer: str) -> None:
     """A module imports only layers below its own, so that the lower ones can be read without the upper ones."""
     wrong = []
     for path in modules(layer):
-        module = str(path.relative_to(ROOT))
+        module = str(path.relative_to(PACKAGE))
         for name in imports(path) & MAY_IMPORT.keys() - {layer} - MAY_IMPORT[layer]:
             if any(module.startswith(place) and name == target for place, target in EXCEPTIONS):
                 continue
@@ -85,8 +85,7 @@ def test_all_imports_go_through_the_package() -> None:
     """
     wrong = [
         f"{path.relative_to(ROOT)} imports {name}"
-        for folder in (*MAY_IMPORT, "tools.bench", "sim", "tests", "tools")
-        for path in modules(folder)
+        for path in all_modules()
         for name in named_imports(path)
         if name.split(".")[0] in MAY_IMPORT
     ]
@@ -94,9 +93,10 @@ def test_all_imports_go_through_the_package() -> None:
 
 
 def test_the_package_has_all_folders() -> None:
-    """The links in actcd/ are what gets installed."""
-    links = {path.name: path.resolve() for path in (ROOT / "actcd").iterdir() if path.is_symlink()}
-    assert links == {name: ROOT / name for name in MAY_IMPORT}
+    """What is in actcd/ gets installed. Five of its folders are links to the top level."""
+    assert {path.parent.name for path in PACKAGE.glob("*/__init__.py")} == MAY_IMPORT.keys()
+    links = {path.name: path.resolve() for path in PACKAGE.iterdir() if path.is_symlink()}
+    assert links == {name: ROOT / name for name in ("actors", "config", "proto", "services", "wal")}
     assert links.keys() <= {line.removeprefix("!") for line in (ROOT / ".dockerignore").read_text().split()}
 
 
@@ -132,10 +132,10 @@ def test_the_packages_of_the_archive_import_one_way() -> None:
 def test_imports_at_run_time_form_no_circle() -> None:
     """Imports within functions count, too: they hide a circle, but do not remove it."""
     paths = {
-        ".".join(("actcd", *path.relative_to(ROOT).with_suffix("").parts)).removesuffix(".__init__"): path
+        ".".join(path.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__"): path
         for layer in MAY_IMPORT
         for path in modules(layer)
-    } | {f"actcd.{path.stem}".removesuffix(".__init__"): path for path in (ROOT / "actcd").glob("*.py")}
+    } | {f"actcd.{path.stem}".removesuffix(".__init__"): path for path in PACKAGE.glob("*.py")}
 
     def imported(path: Path) -> Iterator[str | None]:
         for node in _running_imports(path):
@@ -154,7 +154,9 @@ def test_unit_tests_mirror_the_source() -> None:
     """The tests of a module are in the folder of the same path below tests/unit."""
     unit = ROOT / "tests" / "unit"
     folders = {path.parent.relative_to(unit) for path in unit.rglob("test_*.py")}
-    assert [folder for folder in folders if not (ROOT / folder / "__init__.py").exists()] == []
+    assert [
+        folder for folder in folders if not (PACKAGE / folder / "__init__.py").exists() and folder.parts[0] != "tools"
+    ] == []
 
 
 def test_core_is_pure() -> None:
@@ -171,7 +173,7 @@ def test_the_client_decides_without_io() -> None:
     """What the client sends next is decided apart from sockets and clocks, so that both of its forms behave alike."""
     impure = IMPURE - {"os"}  # an endpoint may stand in the environment
     drivers = {"forks.py", "log.py", "snapshot_file.py", "srv.py", "tls.py", "wire.py"}
-    decisions = [path for path in (ROOT / "client").glob("*.py") if path.name not in drivers]
+    decisions = [path for path in (PACKAGE / "client").glob("*.py") if path.name not in drivers]
     assert [f"{path.name} imports {name}" for path in decisions for name in imports(path) & impure] == []
     assert decisions
 

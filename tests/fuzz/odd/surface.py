@@ -4,11 +4,11 @@ import re
 from importlib import import_module
 
 from actcd.services.gateway.handler import PATHS, PREFIX
-from tests.e2e.harness import ROOT
+from tests.tidy.sources import ROOT, modules
 
 
 def in_sources(pattern, *folders):
-    texts = [path.read_text() for folder in folders for path in (ROOT / folder).rglob("*.py")]
+    texts = [path.read_text() for folder in folders for path in modules(folder)]
     return {found for text in texts for found in re.findall(pattern, text)}
 
 

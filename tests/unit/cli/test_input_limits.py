@@ -120,7 +120,7 @@ def test_the_console_shows_different_keys_differently():
         "e\u0301",
         "ü/日本",
     ]
-    source = (Path(__file__).parents[3] / "extensions/console/assets/binary.js").read_text()
+    source = (Path(__file__).parents[3] / "actcd/extensions/console/assets/binary.js").read_text()
     script = f"{source}\nconsole.log(JSON.stringify({json.dumps(keys)}.map((key) => name(fromText(key)))));"
     done = subprocess.run(["node", "--input-type=module"], input=script.encode(), capture_output=True, check=True)
     assert json.loads(done.stdout) == [
