@@ -9,7 +9,10 @@ unexport PYTHONDONTWRITEBYTECODE
 COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
-REMOVE_OLD = find $(addprefix actcd/,actors/ core/ net/ services/ storage/ wal/) -name '*.so' -delete
+REMOVE_OLD = find $(addprefix actcd/,actors/ services/ wal/) -name '*.so' -delete
+# They also had all folders of actcd/ at the top level, where their bytecode keeps git from removing them.
+LEFT_OVER = $(dir $(wildcard $(addsuffix /__pycache__,archive cli client core daemon extensions files net proxy storage testing)))
+REMOVE_LEFT_OVER = $(if $(LEFT_OVER),find $(LEFT_OVER) \( -name '*.pyc' -o -name 'hot_path-*.so' -o -type d -empty \) -delete)
 
 PYTEST = $(BIN)/pytest $(PYTEST_OPTIONS) $(if $(ONLY),-k '$(ONLY)')
 CHECKS = MAKE='$(MAKE)' $(BIN)/python -m tools.checks
@@ -302,15 +305,16 @@ clean: ## remove the virtual environment, and the data of "make run" and "make c
 
 # Files that the commands need.
 
-# The environment is also installed again if its Python was removed.
+# The environment is also installed again if its Python, or its link to the package, was removed.
 $(VENV)/run.stamp: EXTRA := compile
 $(VENV)/dev.stamp: EXTRA := dev
-$(VENV)/run.stamp $(VENV)/dev.stamp: pyproject.toml constraints.txt $(if $(realpath $(BIN)/python),,no-python)
+$(VENV)/run.stamp $(VENV)/dev.stamp: pyproject.toml constraints.txt $(if $(and $(realpath $(BIN)/python),$(realpath .editable/actcd)),,incomplete)
 	@sh tools/environment.sh $(VENV) $(EXTRA) '$(PYTHON)'
 	@$(REMOVE_OLD)
+	-@$(REMOVE_LEFT_OVER)
 	@touch $@
 
-no-python:
+incomplete:
 
 reference/%/etcd: tools/reference/%/go.mod tools/reference/%/go.sum
 	@command -v go > /dev/null || { echo "make reference needs Go 1.26 or later"; exit 1; }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import runpy
+import shutil
 import subprocess
 import sys
 from contextlib import suppress
@@ -39,7 +40,9 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
         restore_links(Path(self.root, "actcd"))
         self._scratch = TemporaryDirectory()
         release = runpy.run_path(str(Path(self.root, "actcd/release.py")))
-        if version != "editable" and not Path(self.root, release["STAMP"]).exists():
+        if version == "editable":
+            link_package(Path(self.root, ".editable"))
+        elif not Path(self.root, release["STAMP"]).exists():
             stamp = Path(self._scratch.name, "commit")
             stamp.write_text(release["COMMIT"], "utf-8")
             build_data["force_include"][str(stamp)] = release["STAMP"]
@@ -65,6 +68,19 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
             build_data["force_include"][str(made)] = f"actcd/daemon/{made.name}"
             build_data["pure_python"] = False
             build_data["infer_tag"] = True
+
+
+def link_package(folder: Path) -> None:
+    """Create the *folder* that an editable installation puts on Python's path, with a link to the package.
+
+    The checkout must not be on that path: its other folders, such as config, would hide the packages of programs.
+    An import hook would need no folder, but type checkers and editors do not run hooks.
+    """
+    folder.mkdir(exist_ok=True)
+    link = folder / "actcd"
+    if not link.is_symlink():
+        shutil.rmtree(link, ignore_errors=True)  # the checkout may have been copied by a tool that follows links
+        link.symlink_to("../actcd", target_is_directory=True)
 
 
 def restore_links(package: Path) -> None:

@@ -8,6 +8,7 @@ does not name are internal.
 
 from __future__ import annotations
 
+import os
 import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
@@ -19,6 +20,10 @@ if TYPE_CHECKING:
     from actcd.daemon.embed import Cluster, ConfigError, Node, NodeError, StartError
 
 __all__ = ["AsyncClient", "Client", "Cluster", "ConfigError", "Node", "NodeError", "StartError"]
+
+# An editable installation imports the package through a link. Tracebacks should show the paths that git knows.
+if __path__[0].endswith("/.editable/actcd"):
+    __path__[0] = os.path.realpath(__path__[0])
 
 sys.meta_path.insert(0, MovedModules)
 

@@ -59,6 +59,7 @@ if os.environ.get("KILLED"):
     (packages / "half").touch()
     os.kill(os.getppid(), 9)
     sys.exit(1)
+pathlib.Path(".editable/actcd").mkdir(parents=True, exist_ok=True)
 (packages / "tests.pth").write_text("import site; site.addsitedir({PACKAGES!r})")
 """
 """Replaces tools/install.py, which needs an index, and lends the packages of the tests' environment."""

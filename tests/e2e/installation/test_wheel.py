@@ -105,3 +105,23 @@ def test_a_wheel_is_plain_python_without_a_compiler(tmp_path: Path) -> None:
     """Without a compiler, the wheel is plain Python, which is slower and runs on every machine."""
     assert install(tmp_path, {"CC": "no-such-compiler"}).name.endswith("-py3-none-any.whl")
     assert modules_compiled(tmp_path) == 0
+
+
+EXPOSED = """
+import pkgutil, site, sys
+known = len(sys.path)
+site.addsitedir(sys.argv[1])
+import actcd.core, actcd.wal
+print(*[module.name for module in pkgutil.iter_modules(sys.path[known:])], actcd.core.__file__, sep="\\n")
+"""
+
+
+def test_an_editable_installation_exposes_only_actcd_under_its_real_path(tmp_path: Path) -> None:
+    """Programs have packages called config, services or tests of their own."""
+    packed, site = sdist(tmp_path), tmp_path / "site"
+    subprocess.run(["tar", "-xzf", packed], cwd=tmp_path, check=True)
+    unpacked = tmp_path / packed.removesuffix(".tar.gz")
+    command = [*PIP, "install", "--no-build-isolation", "--no-deps", "--target", site, "--editable", unpacked]
+    subprocess.run(command, env={**os.environ, "ACTCD_PURE": "1"}, check=True)
+    exposed = subprocess.check_output([sys.executable, "-ISc", EXPOSED, site], text=True)
+    assert exposed.splitlines() == ["actcd", str(unpacked / "actcd" / "core" / "__init__.py")]
