@@ -430,7 +430,7 @@ def stop_extensions(node: MemberActors, *, patient: bool) -> None:
     """Stop the extensions while everything that they may use still runs."""
     if (actors := node.extensions.close()) is not None:
         from actcd.actors.extensions.keeper import STOP_TIMEOUT_S  # only needed with extensions
-        from actcd.actors.messages.extension import StopExtensions  # only needed with extensions
+        from actcd.actors.messages.extension_supervisor import StopExtensions
 
         if patient:
             flush_watches(node, actors.inside)

@@ -11,32 +11,34 @@ from typing import TYPE_CHECKING, Any, Final, assert_never
 
 from actcd.actors.extensions.inprocess import PEER
 from actcd.actors.extensions.outgoing_calls import OutgoingCalls
-from actcd.actors.messages.extension import (
+from actcd.actors.messages.extension import WriteRequest
+from actcd.actors.messages.extension_listener import (
     Ack,
-    CallEnded,
-    CallReceived,
-    ClientLeft,
-    ClientMessage,
     CloseStream,
     Connect,
-    Describe,
-    HttpRequestReceived,
     InstanceBegan,
     InstanceEnded,
     MakeCall,
     OpenStream,
-    PageResponse,
     PauseClient,
-    Requester,
-    RequestWithdrawn,
     Respond,
     SendToClient,
     SendToStream,
+)
+from actcd.actors.messages.extension_supervisor import (
+    CallEnded,
+    CallReceived,
+    ClientLeft,
+    ClientMessage,
+    Describe,
+    HttpRequestReceived,
+    PageResponse,
+    Requester,
+    RequestWithdrawn,
     SetListener,
     SlowRequestEnded,
     StreamReceived,
     WriteReceived,
-    WriteRequest,
 )
 from actcd.net import supervision
 from actcd.net.rpc import Code, Routes, Status
@@ -47,7 +49,8 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Sequence
 
-    from actcd.actors.messages.extension import ListenerMessage, SupervisorMessage
+    from actcd.actors.messages.extension_listener import ListenerMessage
+    from actcd.actors.messages.extension_supervisor import SupervisorMessage
     from actcd.actors.messages.serve import FromExtensions
     from actcd.actors.runtime.address import Address
     from actcd.core.auth.rules import AuthInfo, AuthRules

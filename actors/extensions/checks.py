@@ -7,7 +7,8 @@ import re
 from operator import index
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from actcd.actors.messages.extension import Caller, PageResponse
+from actcd.actors.messages.extension import Caller
+from actcd.actors.messages.extension_supervisor import PageResponse
 from actcd.core.auth.rules import AuthInfo
 from actcd.core.metrics import Distribution, Sample
 from actcd.net.rpc import Code, Status

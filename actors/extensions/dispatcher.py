@@ -20,15 +20,14 @@ from actcd.actors.extensions.jobs import Job
 from actcd.actors.extensions.log import describe, log_failure
 from actcd.actors.extensions.mailbox import ExtensionMailbox, Stop
 from actcd.actors.messages.common import SoftState
-from actcd.actors.messages.extension import (
-    Ack,
+from actcd.actors.messages.extension import TrackedMessage, WriteRequest
+from actcd.actors.messages.extension_listener import Ack
+from actcd.actors.messages.extension_supervisor import (
     ExtensionCrashed,
     ExtensionEnded,
     ExtensionQuits,
     ExtensionStarted,
     SendResponse,
-    TrackedMessage,
-    WriteRequest,
 )
 from actcd.actors.runtime.actor import Dispatcher, Mailbox
 from actcd.client.errors import EtcdError
@@ -41,7 +40,7 @@ if TYPE_CHECKING:
     from actcd.actors.extensions.actor import ExtensionActor
     from actcd.actors.extensions.node_api import NodeApi
     from actcd.actors.extensions.spec import ExtensionSpec
-    from actcd.actors.messages.extension import SupervisorMessage
+    from actcd.actors.messages.extension_supervisor import SupervisorMessage
     from actcd.actors.runtime.actor import NodeActor
     from actcd.actors.runtime.address import Address
 

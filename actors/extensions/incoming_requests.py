@@ -12,24 +12,21 @@ from itertools import count
 from typing import TYPE_CHECKING, Final, NamedTuple, assert_never
 
 from actcd.actors.messages.extension import (
-    CallReceived,
     ClientStreamClosed,
-    HttpRequestReceived,
     PageRequest,
-    PageResponse,
     RequestMessage,
     RequestsEnded,
     RpcRequest,
     StreamOpened,
     TrackedMessage,
-    WriteReceived,
     WriteRequest,
 )
+from actcd.actors.messages.extension_supervisor import CallReceived, HttpRequestReceived, PageResponse, WriteReceived
 from actcd.net.rpc import Code, Status
 
 if TYPE_CHECKING:
     from actcd.actors.extensions.dispatcher import ExtensionDispatcher
-    from actcd.actors.messages.extension import (
+    from actcd.actors.messages.extension_supervisor import (
         ClientLeft,
         ClientMessage,
         Requester,

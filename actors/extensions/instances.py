@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from actcd.actors.extensions.dispatcher import ExtensionDispatcher
     from actcd.actors.extensions.spec import ExtensionSpec
     from actcd.actors.messages.common import SoftState
-    from actcd.actors.messages.extension import Requester, WriteReceived
+    from actcd.actors.messages.extension_supervisor import Requester, WriteReceived
     from actcd.core.metrics import Sample
 
 

@@ -10,12 +10,12 @@ from actcd.actors.extensions.instances import Extension, Instance
 from actcd.actors.extensions.node_api import NodeApi
 from actcd.actors.extensions.shutdown import Shutdown
 from actcd.actors.messages.common import SoftState
-from actcd.actors.messages.extension import (
+from actcd.actors.messages.extension_config import Configure
+from actcd.actors.messages.extension_listener import InstanceBegan, InstanceEnded
+from actcd.actors.messages.extension_supervisor import (
     ExtensionCrashed,
     ExtensionEnded,
     ExtensionQuits,
-    InstanceBegan,
-    InstanceEnded,
     RestartExtension,
     SetListener,
     StartExtensions,
@@ -25,7 +25,6 @@ from actcd.actors.messages.extension import (
     StopNext,
     StopTimeout,
 )
-from actcd.actors.messages.extension_config import Configure
 from actcd.actors.messages.serve import FromExtensions
 from actcd.actors.runtime.address import Delivery
 from actcd.core.extension_life_cycle import START_SLOW_S, State
@@ -37,7 +36,8 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.actors.extensions.spec import ExtensionSpec
-    from actcd.actors.messages.extension import InstanceMessage, ListenerMessage, SupervisorMessage
+    from actcd.actors.messages.extension_listener import ListenerMessage
+    from actcd.actors.messages.extension_supervisor import InstanceMessage, SupervisorMessage
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.clock import Clock
 

@@ -11,7 +11,7 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from actcd.actors.extensions.inprocess import PEER, token_of
-from actcd.actors.messages.extension import Connect
+from actcd.actors.messages.extension_listener import Connect
 from actcd.client.errors import Closed
 from actcd.override import override
 from actcd.services.extension_routes import LED_TERM
@@ -19,7 +19,8 @@ from actcd.services.extension_routes import LED_TERM
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from actcd.actors.messages.extension import Caller, SupervisorMessage
+    from actcd.actors.messages.extension import Caller
+    from actcd.actors.messages.extension_supervisor import SupervisorMessage
     from actcd.actors.runtime.address import Address
     from actcd.client import Client
 

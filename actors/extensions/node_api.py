@@ -28,27 +28,26 @@ from actcd.actors.extensions.own_metrics import OwnMetrics
 from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
     Actors,
-    AskPeerStatus,
     CallResult,
-    CloseStream,
-    GatherMetrics,
-    MakeCall,
     Metrics,
-    OpenStream,
     Outcome,
     PageRequest,
-    PageResponse,
     PeerStatus,
-    PublishMetrics,
-    ReportActors,
     RpcRequest,
-    SendResponse,
-    SendStreamMessage,
-    SendToStream,
     StreamEnded,
     StreamMessage,
     StreamOpened,
     WatchUpdate,
+)
+from actcd.actors.messages.extension_listener import CloseStream, MakeCall, OpenStream, SendToStream
+from actcd.actors.messages.extension_supervisor import (
+    AskPeerStatus,
+    GatherMetrics,
+    PageResponse,
+    PublishMetrics,
+    ReportActors,
+    SendResponse,
+    SendStreamMessage,
 )
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import Compacted, TooManyRequests
@@ -88,7 +87,8 @@ if TYPE_CHECKING:
     from actcd.actors.extensions.following import Follower
     from actcd.actors.extensions.info import ExtensionInfo
     from actcd.actors.extensions.values import Changes
-    from actcd.actors.messages.extension import Caller, SupervisorMessage
+    from actcd.actors.messages.extension import Caller
+    from actcd.actors.messages.extension_supervisor import SupervisorMessage
     from actcd.actors.runtime.address import Address
     from actcd.core.clock import Clock
     from actcd.core.metrics import Sample

@@ -17,7 +17,7 @@ from actcd.net.rpc import CRASHED, Code, Routes, Status
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from actcd.actors.messages.extension import CloseStream, MakeCall, OpenStream, SendToStream
+    from actcd.actors.messages.extension_listener import CloseStream, MakeCall, OpenStream, SendToStream
     from actcd.actors.runtime.address import Address
 
 

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 
 from actcd.actors.extensions.checks import own_sample
 from actcd.actors.extensions.log import log_failure
-from actcd.actors.messages.extension import RegistryRead
+from actcd.actors.messages.extension_supervisor import RegistryRead
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
 
     from actcd.actors.extensions.info import ExtensionInfo
-    from actcd.actors.messages.extension import SupervisorMessage
+    from actcd.actors.messages.extension_supervisor import SupervisorMessage
     from actcd.actors.runtime.address import Address
     from actcd.core.metrics import Sample
 

@@ -7,19 +7,16 @@ from itertools import count
 from typing import TYPE_CHECKING, Final, assert_never
 
 from actcd.actors.messages.common import Reply
-from actcd.actors.messages.extension import (
-    Actors,
+from actcd.actors.messages.extension import Actors, Metrics, PeerStatus, TrackedMessage
+from actcd.actors.messages.extension_supervisor import (
     AskPeerStatus,
     Describe,
     GatherMetrics,
-    Metrics,
-    PeerStatus,
     PublishMetrics,
     RegistryRead,
     ReportActors,
     ScrapeTimeout,
     SlowRequestEnded,
-    TrackedMessage,
 )
 from actcd.actors.messages.metrics import Collect, Gather
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
@@ -32,7 +29,7 @@ if TYPE_CHECKING:
     from actcd.actors.extensions.instances import Extension
     from actcd.actors.extensions.keeper import InstanceKeeper
     from actcd.actors.extensions.scrapes import Scrapes
-    from actcd.actors.messages.extension import ReportMessage
+    from actcd.actors.messages.extension_supervisor import ReportMessage
     from actcd.actors.messages.metrics import MetricsMessage
     from actcd.actors.runtime.actor_report import ActorReport
     from actcd.actors.runtime.address import Address

@@ -6,21 +6,16 @@ from typing import TYPE_CHECKING, assert_never
 
 from actcd.actors.extensions.incoming_requests import ASKED_MAX, unavailable
 from actcd.actors.messages.common import SoftState
-from actcd.actors.messages.extension import (
-    Ack,
+from actcd.actors.messages.extension import ObservedCalls
+from actcd.actors.messages.extension_listener import Ack, CloseStream, Connect, MakeCall, OpenStream, SendToStream
+from actcd.actors.messages.extension_supervisor import (
     CallReceived,
     ClientLeft,
     ClientMessage,
-    CloseStream,
-    Connect,
     HttpRequestReceived,
-    MakeCall,
-    ObservedCalls,
-    OpenStream,
     RequestWithdrawn,
     SendResponse,
     SendStreamMessage,
-    SendToStream,
     StreamReceived,
     WriteReceived,
 )
@@ -30,7 +25,7 @@ if TYPE_CHECKING:
     from actcd.actors.extensions.incoming_requests import IncomingRequests
     from actcd.actors.extensions.instances import Extension, Instance
     from actcd.actors.extensions.keeper import InstanceKeeper
-    from actcd.actors.messages.extension import FromClient, FromInstance, Requester
+    from actcd.actors.messages.extension_supervisor import FromClient, FromInstance, Requester
     from actcd.net.rpc import Status
 
 

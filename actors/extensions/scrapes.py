@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import count
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.actors.messages.extension import RegistryRead, ScrapeTimeout
+from actcd.actors.messages.extension_supervisor import RegistryRead, ScrapeTimeout
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.runtime.address import Delivery
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from actcd.actors.messages.extension import StopNext
+from actcd.actors.messages.extension_supervisor import StopNext
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

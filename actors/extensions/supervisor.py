@@ -14,7 +14,8 @@ from actcd.actors.extensions.keeper import InstanceKeeper
 from actcd.actors.extensions.reports import Reports
 from actcd.actors.extensions.routing import Routing
 from actcd.actors.extensions.scrapes import Scrapes
-from actcd.actors.messages.extension import (
+from actcd.actors.messages.extension_config import Configure
+from actcd.actors.messages.extension_supervisor import (
     CallEnded,
     ExtensionStarted,
     FromClient,
@@ -23,7 +24,6 @@ from actcd.actors.messages.extension import (
     ReportMessage,
     SupervisorMessage,
 )
-from actcd.actors.messages.extension_config import Configure
 from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.override import override

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.actors.extensions.backend import SupervisorBackend
-    from actcd.actors.messages.extension import Requester
+    from actcd.actors.messages.extension_supervisor import Requester
     from actcd.core.auth.rules import AuthInfo, AuthRules
     from actcd.net.rpc import Call
     from actcd.services.extension_routes import Guard

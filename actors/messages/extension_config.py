@@ -1,6 +1,6 @@
 """The message that configures the ExtensionSupervisor.
 
-It is apart from messages/extension.py, because it names the classes of extensions, which send those messages.
+It is apart from extension_supervisor.py, because it names the classes of extensions, which send those messages.
 """
 
 from __future__ import annotations

@@ -20,7 +20,6 @@ from actcd.actors.extensions.supervisor import ExtensionSupervisor
 from actcd.actors.messages.common import Reply, SoftState
 from actcd.actors.messages.extension import (
     Actors,
-    CallEnded,
     Caller,
     CallResult,
     ClientStreamClosed,
@@ -29,16 +28,19 @@ from actcd.actors.messages.extension import (
     PageRequest,
     RequestMessage,
     RequestsEnded,
-    SetListener,
-    SlowRequestEnded,
-    StartExtensions,
-    StopExtensions,
     StreamEnded,
     StreamMessage,
     StreamOpened,
     WatchUpdate,
 )
 from actcd.actors.messages.extension_config import Configure
+from actcd.actors.messages.extension_supervisor import (
+    CallEnded,
+    SetListener,
+    SlowRequestEnded,
+    StartExtensions,
+    StopExtensions,
+)
 from actcd.actors.messages.metrics import Collect, Collected, Gather
 from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.runtime.actor import NodeActor

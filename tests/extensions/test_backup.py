@@ -11,7 +11,8 @@ import structlog
 
 from actcd.actors.extensions.api import ExtensionInfo, NodeApi
 from actcd.actors.messages.common import SoftState
-from actcd.actors.messages.extension import CloseStream, OpenStream, StreamEnded, StreamMessage
+from actcd.actors.messages.extension import StreamEnded, StreamMessage
+from actcd.actors.messages.extension_listener import CloseStream, OpenStream
 from actcd.core.types import MemberId, Term
 from actcd.extensions.backup import RETRY_S, BackupActor, BackupOptions, Due
 from actcd.extensions.backup_files import Backup, backups_in, expendable, file_name

@@ -11,8 +11,8 @@ from actcd.actors.extensions.dispatcher import ExtensionDispatcher
 from actcd.actors.extensions.info import ExtensionInfo
 from actcd.actors.extensions.spec import ExtensionSpec
 from actcd.actors.extensions.supervisor import ExtensionSupervisor
-from actcd.actors.messages.extension import StartExtensions
 from actcd.actors.messages.extension_config import Configure
+from actcd.actors.messages.extension_supervisor import StartExtensions
 from actcd.actors.messages.serve import SetExtensions
 from actcd.actors.runtime.address import Delivery
 from actcd.daemon.bootstrap.restored_revision import restored_revision
@@ -21,7 +21,7 @@ from actcd.services.extension_routes import ExtensionRoutes, Guard
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from actcd.actors.messages.extension import SupervisorMessage
+    from actcd.actors.messages.extension_supervisor import SupervisorMessage
     from actcd.actors.messages.serve import ServeMessage
     from actcd.actors.runtime.address import Address
     from actcd.actors.serve.options import ActorRefs
