@@ -47,7 +47,8 @@ if TYPE_CHECKING:
 
     from actcd.config.schema import Config, Logging
     from actcd.core.clock import Clock
-    from actcd.daemon.server import FaultInjector, RunningMember
+    from actcd.daemon.running_member import RunningMember
+    from actcd.daemon.server import FaultInjector
 
 READY_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 120.0

@@ -1,25 +1,17 @@
-"""Starts and stops one member.
+"""Launches one member: its data directory, listening sockets, log and store, and actors, in this order.
 
-Order of the start: data directory, listening sockets, log and store, actors, publication of this member through raft,
-service for clients, notification of readiness.  A stop has the reverse order.  Nothing here affects the process as a
-whole: see daemon/process/run.py for the daemon, and daemon/embed.py for a member inside another program.
+running_member.py then serves peers and clients.  Nothing here affects the process as a whole: see daemon/process/run.py
+for the daemon, and daemon/embed.py for a member inside another program.
 """
 
 from __future__ import annotations
 
-from concurrent.futures import FIRST_COMPLETED, Future, wait
-from concurrent.futures import TimeoutError as FutureTimeoutError
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from functools import partial
 from random import Random, SystemRandom
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from actcd.actors.corruption.actor import CorruptionError
-from actcd.actors.messages.common import Barrier
-from actcd.actors.messages.membership import StepDown
-from actcd.actors.messages.serve import Drain, StartServing
-from actcd.actors.messages.watch import FlushBatch
-from actcd.actors.runtime.address import Delivery
 from actcd.config.effective import effective_config
 from actcd.core.types import MemberId
 from actcd.core.version import RELEASES
@@ -44,7 +36,7 @@ from actcd.daemon.process import compiled
 from actcd.daemon.process.metrics import process_samples
 from actcd.daemon.process.ticker import Ticker
 from actcd.daemon.process.tracing import NoTracing, start_tracing
-from actcd.daemon.reload import ReloadNow
+from actcd.daemon.running_member import RunningMember
 from actcd.daemon.tls.expiries import expiries
 from actcd.daemon.tls.load import load_member_tls
 from actcd.daemon.tls.self_signed import SelfSignedError
@@ -72,7 +64,6 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.actors.extensions.directory import Directory
-    from actcd.actors.runtime.address import Address
     from actcd.config.schema import Config
     from actcd.config.urls import Url
     from actcd.core.clock import Clock
@@ -86,13 +77,6 @@ if TYPE_CHECKING:
     from actcd.daemon.wiring.member import MemberActors
     from actcd.net.http_proxy import Proxies
     from actcd.services.interceptors.tracing import StartSpan
-    from actcd.wal.codec import Metadata
-
-DRAIN_TIMEOUT_S = 5.0
-"""Time for calls in flight to end after the request to stop."""
-
-
-TRAFFIC = {ListenerRole.ALL: "grpc+http", ListenerRole.GRPC: "grpc", ListenerRole.HTTP: "http"}
 
 
 class StartError(Exception):
@@ -126,119 +110,6 @@ class FaultInjector(Protocol):
 
     def host(self, host: ActorSystem) -> ActorSystem:
         """Return the replacement for *host*."""
-
-
-class RunningMember:
-    """A member whose actors run.  Its methods belong to one thread, which also waits on the host."""
-
-    def __init__(
-        self,
-        config: Config,
-        logger: structlog.stdlib.BoundLogger,
-        host: ThreadActorSystem,
-        ticker: Ticker,
-        node: MemberActors,
-        resources: ExitStack,
-        metadata: Metadata,
-    ) -> None:
-        """*resources* releases the resources of the actors: listeners, store, data directory."""
-        self._config = config
-        self._logger = logger
-        self._host = host
-        self.ticker = ticker
-        """The ticker of its actors."""
-        self.metrics = node.metrics
-        self._node = node
-        self._resources = resources
-        self.member_id = MemberId(metadata.node_id)
-        self.cluster_id = metadata.cluster_id
-
-    def open(self, given_up: Callable[[], bool]) -> bool:
-        """Serve peers immediately, and clients once this member is published, or its disk is too full for that.
-
-        In etcd, these steps are `servePeers` and `serveClients`.  Return False if *given_up* returns true before
-        clients are served.  Raises CorruptionError; the caller must then call stop().
-        """
-        config, logger = self._config, self._logger
-        self._node.peers.tell(StartServing())
-        for peer_url in config.member.listen_peer_urls:
-            logger.info("serving peer traffic", address=str(peer_url))
-        for client, (_, serves) in zip(self._node.clients, client_places(config), strict=True):
-            # Serve /livez and /metrics early, so that a seat can be monitored while it waits for a majority.
-            if serves is ListenerRole.METRICS and config.seats.members:
-                client.tell(StartServing(is_early=True))
-        node = self._node
-        for any_of in (
-            (node.published, node.disk_full_at_start),
-            (node.may_serve,),
-            (node.secured, node.disk_full_at_start),
-        ):
-            while not given_up() and not self._host.retired:
-                self._host.exit_if_crashed()
-                if done := wait(any_of, 0.1, FIRST_COMPLETED).done:
-                    done.pop().result()
-                    break
-            else:
-                return False
-        for client in self._node.clients:
-            client.tell(StartServing())
-        node.extensions.start()
-        logger.info("ready to serve client requests")
-        logger.info("grpc service status changed", service="", status="SERVING")  # Testcontainers waits for it
-        self._log_client_addresses()
-        return True
-
-    def reload(self) -> None:
-        """Read the configuration file again now, if there is one.  Can be called in signal handlers."""
-        if self._node.reloader is not None:
-            self._node.reloader.tell(ReloadNow())
-
-    def _log_client_addresses(self) -> None:
-        logger = self._logger
-        for url, serves in ((url, serves) for urls, serves in client_places(self._config) for url in urls):
-            if serves is ListenerRole.METRICS:
-                logger.info("serving metrics and health", address=str(url))
-                continue
-            traffic = TRAFFIC[serves]
-            if url.secure:
-                logger.info("serving client traffic securely", traffic=traffic, address=str(url))
-            else:
-                logger.info(
-                    "serving client traffic insecurely; this is strongly discouraged!",
-                    traffic=traffic,
-                    address=str(url),
-                )
-            logger.info("listening for client requests on", address=str(url))
-
-    def stop(self, signal: str = "", *, patient: bool = True) -> None:
-        """Let calls in flight end, then stop everything in order.
-
-        If not *patient*, calls in flight get no response, and the other members are not notified.
-        """
-        self._logger.info("stopping", signal=signal)
-        node = self._node
-        drain_s = DRAIN_TIMEOUT_S if patient else 0.0
-        if patient:
-            transfer_leadership(node)
-        # Extensions observe the last call of the last client, and can still use their node when they stop.
-        close_listeners(node.clients, drain_s)
-        stop_extensions(node, patient=patient)
-        close_listeners([node.peers], drain_s)
-        with self._resources:
-            self.ticker.stop()
-            node.cancel_store_jobs()
-            self._host.stop()
-        self._logger.info("stopped")
-
-    def abandon(self) -> None:
-        """Release everything after a crash, like the end of a process: nothing is flushed."""
-        node = self._node
-        close_listeners(node.clients, 0.0)
-        stop_extensions(node, patient=False)
-        close_listeners([node.peers], 0.0)
-        with self._resources:
-            self.ticker.stop()
-            self._host.abandon()
 
 
 def launch(
@@ -424,70 +295,6 @@ def bind_listeners(config: Config, transport: MemberTls, resources: ExitStack) -
     peers = [PeerListener(opened(url), peer_security(config, url, transport)) for url in config.member.listen_peer_urls]
     clients = [for_clients(urls, serves) for urls, serves in client_places(config)]
     return Listeners(clients, peers, transport.dialling)
-
-
-def stop_extensions(node: MemberActors, *, patient: bool) -> None:
-    """Stop the extensions while everything that they may use still runs."""
-    if (actors := node.extensions.close()) is not None:
-        from actcd.actors.extensions.keeper import STOP_TIMEOUT_S  # only needed with extensions
-        from actcd.actors.messages.extension_supervisor import StopExtensions
-
-        if patient:
-            flush_watches(node, actors.inside)
-        stopped = unresolved()
-        actors.supervisor.tell(StopExtensions(Delivery(FutureRef(stopped), None)))
-        with suppress(FutureTimeoutError):
-            stopped.result(timeout=STOP_TIMEOUT_S + 1.0 if patient else 1.0)
-        actors.directory.abandon()
-        close_listeners([actors.inside], 0.0)
-
-
-def flush_watches(node: MemberActors, listener: Address[Any]) -> None:
-    """Wait until the batched events of the extensions' watches are in their mailboxes."""
-    flushed = unresolved()
-    node.watch.tell(FlushBatch(Delivery(listener, Barrier(Delivery(FutureRef(flushed), None)))))
-    with suppress(FutureTimeoutError):
-        flushed.result(timeout=DRAIN_TIMEOUT_S)
-
-
-def transfer_leadership(node: MemberActors) -> None:
-    """Transfer the leadership to another member, if this one is the leader."""
-    handed_over = unresolved()
-    node.membership.tell(StepDown(DRAIN_TIMEOUT_S, Delivery(FutureRef(handed_over), None)))
-    with suppress(FutureTimeoutError):
-        handed_over.result(timeout=DRAIN_TIMEOUT_S + 1.0)
-
-
-def close_listeners(listeners: Sequence[Address[Drain]], timeout_s: float) -> None:
-    """Stop accepting connections, and give calls *timeout_s* to end."""
-    waits: list[Future[None]] = []
-    for listener in listeners:
-        done = unresolved()
-        listener.tell(Drain(timeout_s, Delivery(FutureRef(done), None)))
-        waits.append(done)
-    for done in waits:
-        try:
-            done.result(timeout=timeout_s + 1.0)
-        except FutureTimeoutError:
-            return
-
-
-def unresolved() -> Future[None]:
-    """Return a future that cannot be cancelled, so that it can always be resolved."""
-    future: Future[None] = Future()
-    future.set_running_or_notify_cancel()
-    return future
-
-
-class FutureRef:
-    """An address that resolves a future, for a thread that waits outside the actors."""
-
-    def __init__(self, future: Future[None]) -> None:
-        self._future = future
-
-    def tell(self, _message: object) -> None:
-        """Resolve the future, whatever the message is."""
-        self._future.set_result(None)
 
 
 def disk_of(

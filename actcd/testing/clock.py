@@ -22,7 +22,7 @@ from actcd.actors.runtime.address import Delivery
 from actcd.config.durations import parse_duration_s
 from actcd.config.errors import BadValue
 from actcd.core.clock import Clock
-from actcd.daemon.server import FutureRef, unresolved
+from actcd.daemon.process.future_ref import FutureRef, unresolved
 from actcd.override import override
 
 if TYPE_CHECKING:

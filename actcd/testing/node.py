@@ -22,7 +22,7 @@ from actcd.config.durations import format_duration
 from actcd.core.extension_life_cycle import State
 from actcd.daemon import embed
 from actcd.daemon.logging.logger import make_logger, open_stream
-from actcd.daemon.server import FutureRef, unresolved
+from actcd.daemon.process.future_ref import FutureRef, unresolved
 from actcd.daemon.wiring.environment import CORE
 from actcd.net.rpc import Code, Status
 from actcd.testing.clock import Running, SharedClock, read_duration_s

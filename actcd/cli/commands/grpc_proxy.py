@@ -38,7 +38,7 @@ from actcd.daemon.process.run import SWITCH_INTERVAL_S, StopSignal
 from actcd.daemon.process.system import THIS_MACHINE, SystemClock
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
 from actcd.daemon.process.ticker import Ticker
-from actcd.daemon.server import close_listeners
+from actcd.daemon.shutdown import close_listeners
 from actcd.daemon.tls.self_signed import SelfSignedError, self_signed
 from actcd.daemon.wiring.environment import Spawner
 from actcd.net.dns_srv import LookupFailed, find_clients

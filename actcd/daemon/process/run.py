@@ -37,8 +37,9 @@ if TYPE_CHECKING:
 
     from actcd.config.config_warnings import ConfigWarning
     from actcd.config.schema import Config
+    from actcd.daemon.running_member import RunningMember
     from actcd.daemon.seats.process import SeatProcess
-    from actcd.daemon.server import FaultInjector, RunningMember
+    from actcd.daemon.server import FaultInjector
 
 EXIT_REFUSED = 1
 

@@ -11,7 +11,7 @@ from actcd.daemon.listeners.engines import PeerListener, client_places, client_s
 from actcd.daemon.listeners.peer_dialer import peer_client
 from actcd.daemon.listeners.sockets import listen
 from actcd.daemon.process.ticker import Ticker
-from actcd.daemon.server import close_listeners
+from actcd.daemon.shutdown import close_listeners
 from actcd.daemon.tls.load import load_member_tls
 from actcd.daemon.wiring.environment import Spawner
 from actcd.services.http.access_control import ListenerRole

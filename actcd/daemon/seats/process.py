@@ -44,7 +44,8 @@ if TYPE_CHECKING:
 
     from actcd.config.schema import Config
     from actcd.daemon.reload import ConfigFile
-    from actcd.daemon.server import FaultInjector, RunningMember
+    from actcd.daemon.running_member import RunningMember
+    from actcd.daemon.server import FaultInjector
 
 HOLD_POLL_S: Final = 0.25
 

@@ -30,7 +30,7 @@ from tests.e2e.harness import ROOT, Server, actcd, running
 
 pytestmark = pytest.mark.e2e
 UNIT = ROOT / "config" / "systemd" / "actcd.service"
-PATIENT = "from actcd.daemon import server; server.DRAIN_TIMEOUT_S *= 1000; import actcd.cli.__main__ as m; m.main()"
+PATIENT = "import actcd.daemon.shutdown as s; s.DRAIN_TIMEOUT_S *= 1000; import actcd.cli.__main__ as m; m.main()"
 """A member that gives calls in flight more than an hour: if its stop waited for a stream, it would not end."""
 CRASHING = (
     "import ctypes, signal; signal.signal(signal.SIGUSR2, lambda *_: ctypes.string_at(0)); "
