@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 MODULES: Final = {
     "actors": "pending_replies read_index wal watch",
-    "actors/apply": "actor background_compaction snapshot_trigger store_writer subscribers",
+    "actors/apply": "actor background_compaction snapshot_install snapshot_trigger store_writer subscribers",
     "actors/raft": "actor proposals",
     "actors/runtime": "actor_stats call_jobs loop_dispatcher scheduler",
     "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries queued_writes"

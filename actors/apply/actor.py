@@ -15,6 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol, final
 
 from actcd.actors.apply.background_compaction import BackgroundCompaction, CompactionRate
+from actcd.actors.apply.snapshot_install import SnapshotInstall
 from actcd.actors.apply.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
 from actcd.actors.apply.store_maintenance import StoreMaintenance
 from actcd.actors.apply.store_writer import StoreWriter
@@ -33,7 +34,7 @@ from actcd.actors.messages.apply import (
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.lease import AppliedIndex
 from actcd.actors.messages.metrics import Collect, Collected
-from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, SnapshotInstalled
+from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose
 from actcd.actors.messages.serve import TokensUsed
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
@@ -43,7 +44,6 @@ from actcd.core.alarms.alarm_store import ALARM_NAMES
 from actcd.core.alarms.copy_mark import COPY_MARK
 from actcd.core.apply.entry_failed import EntryFailed
 from actcd.core.apply.metrics import ApplyMetrics
-from actcd.core.auth.tokens import TokensDropped
 from actcd.core.metrics import Sample
 from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
 from actcd.core.tuples import make_tuple
@@ -123,13 +123,9 @@ class ApplyActor(NodeActor[_Message]):
         """
         super().__init__(dispatcher)
         self._applier = applier
-        self._worker = worker
         self._clock = clock
-        self._replace_store = replace_store
         self._slow_s = slow_apply_s
         self._logger = logger
-        self._installing = False
-        """Whether the store is being replaced by a snapshot. Most messages are queued until then."""
         self._entries: deque[Entry] = deque()
         """Committed entries that are not applied yet."""
         self._latest: ApplyEntries
@@ -139,8 +135,8 @@ class ApplyActor(NodeActor[_Message]):
         """Applied entries whose effects are not sent yet."""
         self._began_s = 0.0
         """When the applying of the oldest unannounced entry began."""
-        self._next_install: InstallSnapshot | None = None
         self._held: list[_Message] = []
+        """Messages that wait until a snapshot is installed."""
         self._metrics = ApplyMetrics()
         self._replies = PendingReplies(self.actor_ref, self.actor_ref)
         self._subscribers = Subscribers(applier, dispatcher, self.actor_ref, logger)
@@ -157,6 +153,9 @@ class ApplyActor(NodeActor[_Message]):
         )
         self._snapshots = SnapshotTrigger(
             applier, snapshot, wal, worker, self._replies, discard_received, self._writer.sync
+        )
+        self._install = SnapshotInstall(
+            applier, self._subscribers, self._writer, worker, replace_store, self._resume_after_install, logger
         )
         self._maintenance = StoreMaintenance(
             applier, janitor, defragmenter, self._replies, self._subscribers.renew_views, logger
@@ -183,7 +182,7 @@ class ApplyActor(NodeActor[_Message]):
 
     @override
     def handle(self, message: _Message) -> None:
-        if self._installing and not isinstance(message, _HANDLED_DURING_INSTALL):
+        if self._install.is_running and not isinstance(message, _HANDLED_DURING_INSTALL):
             self._held.append(message)
             return
         match message:
@@ -217,7 +216,7 @@ class ApplyActor(NodeActor[_Message]):
                 self._writer.when_written(partial(self._maintenance.defragment, message))
             case InstallSnapshot():
                 self._entries.clear()  # the snapshot includes them
-                self._next_install = message
+                self._install.waiting = message
                 self._resume()
             case Tick():
                 self._maintenance.tick(message.now_s)
@@ -234,12 +233,11 @@ class ApplyActor(NodeActor[_Message]):
 
     def _resume(self, *, at_once: bool = True) -> None:
         """Continue with whatever has waited for the end of a job, or of a write."""
-        if self._is_applying or self._installing:
+        if self._is_applying or self._install.is_running:
             return
         self._announce()
-        install, self._next_install = self._next_install, None
-        if install is not None:
-            self._begin_install(install)
+        if self._install.waiting is not None:
+            self._install.begin()
         elif self._entries and self._may_apply():
             self._is_applying = True
             self._dispatcher.scheduler.run(
@@ -255,7 +253,7 @@ class ApplyActor(NodeActor[_Message]):
         The job ends after an entry that has taken several steps, so that its changes can be written.
         """
         entries = self._entries
-        while entries and self._next_install is None and self._may_apply():
+        while entries and self._install.waiting is None and self._may_apply():
             if self._compaction.is_behind():
                 self._announce()
                 yield from self._compaction.catch_up()
@@ -345,32 +343,8 @@ class ApplyActor(NodeActor[_Message]):
         self._snapshots.applied(entries, forced=effects.version_fell)
         self._writer.applied()
 
-    def _begin_install(self, message: InstallSnapshot) -> None:
-        metadata = message.snapshot.metadata
-        self._logger.info("applying a snapshot from the leader", index=metadata.index, term=metadata.term)
-        self._installing = True
-        self._subscribers.freeze()
-        self._writer.sync(partial(self._install, message))  # a batch that is being written has to finish first
-
-    def _install(self, message: InstallSnapshot) -> None:
-        replace = partial(self._replace_store, message.snapshot)
-        self._writer.persist(self._worker, replace, lambda _: self._end_install(message))
-
-    def _end_install(self, message: InstallSnapshot) -> None:
-        applier, subscribers, index = self._applier, self._subscribers, message.snapshot.metadata.index
-        leases_before = set(applier.leases.ids)
-        applier.store.frozen = None
-        applier.restart()
-        store = applier.store
-        assert store.applied_index >= index, (store.applied_index, index)
-        self._installing = False
+    def _resume_after_install(self, index: Index) -> None:
         self._snapshots.last_index = index
-        subscribers.commit = max(subscribers.commit, Index(store.applied_index))
-        self._logger.info("applied a snapshot from the leader", index=index, revision=store.revision)
-        # Entries that the snapshot replaced may have invalidated any token, so all clients have to authenticate again.
-        subscribers.tell_auth(TokensDropped(None))
-        subscribers.tell_restored(leases_before)
-        message.raft.tell(SnapshotInstalled(index))
         self._compaction.resume()
         self._writer.write()
         held, self._held = self._held, []
@@ -396,7 +370,7 @@ class ApplyActor(NodeActor[_Message]):
             Sample("etcd_mvcc_db_total_size_in_bytes", allocated),
             Sample("etcd_mvcc_db_total_size_in_use_in_bytes", in_use),
             Sample("etcd_debugging_auth_revision", applier.auth.store.rules.revision),
-            Sample("etcd_server_snapshot_apply_in_progress_total", int(self._installing)),
+            Sample("etcd_server_snapshot_apply_in_progress_total", int(self._install.is_running)),
             Sample("etcd_cluster_version", 1, (applier.cluster.version.rpartition(".")[0] or "unknown",)),
             *(
                 Sample("etcd_debugging_server_alarms", 1, (f"{member:x}", ALARM_NAMES.get(alarm, str(alarm))))
