@@ -1,13 +1,12 @@
 """PeerTransportActor: the connections to the other members.
 
 Connections follow the applied membership, not proposed changes. In addition to raft's messages, they carry requests
-between members. page_node.py answers those that arrive.
+between members. page_routes.py takes those that arrive.
 """
 
 from __future__ import annotations
 
 from functools import partial
-from http import HTTPStatus
 from typing import TYPE_CHECKING, ClassVar, assert_never, final
 
 from actcd.actors.messages.apply import ObserveCluster
@@ -25,27 +24,25 @@ from actcd.actors.messages.peer_transport import (
     StepAck,
 )
 from actcd.actors.messages.raft import PeerGone, SetTransport, Step, Unreachable
-from actcd.actors.messages.seat import AskSeat, Describe, FollowSeats
+from actcd.actors.messages.seat import AskSeat, FollowSeats
 from actcd.actors.messages.serve import Drain, KeepAliveResults, ReadIndexResult, StartServing
-from actcd.actors.peer_transport.incoming_snapshots import IncomingSnapshots, Receiving
+from actcd.actors.peer_transport.incoming_snapshots import IncomingSnapshots
 from actcd.actors.peer_transport.outgoing_snapshots import OutgoingSnapshots
 from actcd.actors.peer_transport.page_node import PageNode
-from actcd.actors.peer_transport.status_page import STATUS_PATH, serve_status
+from actcd.actors.peer_transport.page_routes import PageRoutes
+from actcd.actors.peer_transport.snapshot_uploads import SnapshotUploads
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.tasks import Tasks
-from actcd.actors.seat.wire import ask_seat, serve_report
+from actcd.actors.seat.wire import ask_seat
 from actcd.core.membership.force_new_cluster import is_removal_credible
-from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample, exponential
-from actcd.core.seats.report import REPORT_PATH
+from actcd.core.metrics import Histogram, Sample, exponential
 from actcd.core.seats.survey import dialled
-from actcd.core.snapshot_metrics import SnapshotMetrics
 from actcd.core.tuples import make_tuple
 from actcd.net.rafthttp.client import PeerUnreachable
 from actcd.net.rafthttp.transport import RaftTransport, TransportEnv, TransportHandler
 from actcd.override import override
-from actcd.services.http.peer import PeerHandler
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
@@ -121,7 +118,6 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._identity = identity
         self._known = dict(known)
         self._listed = listed
-        self._reporter: Address[Describe] | None = None
         self._make_client = make_client
         self._make_engine = make_engine
         self._apply = apply
@@ -136,18 +132,15 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._links: RaftTransport
         self._engine: Engine
         self._page_node: PageNode
-        self._pages: PeerHandler
+        self._pages: PageRoutes
         self._cluster = MembershipUpdate((), (), "")
         self._observers: list[Address[PeerActivityUpdate]] = []
         self._round_trips: dict[MemberId, Histogram] = {}
         self._outgoing: OutgoingSnapshots
-        self._received = SnapshotMetrics("receive")
-        self._keep_times = Histogram(SYNC_BOUNDS_S)
-        self._save_times = Histogram(TRANSFER_BOUNDS_S)
         self._untaken = 0
         self._paused = False
         self._replies = PendingReplies(self.actor_ref, apply)
-        self._incoming = IncomingSnapshots(self._replies, raft, worker, snap_folder, fs)
+        self._uploads = SnapshotUploads(IncomingSnapshots(self._replies, raft, worker, snap_folder, fs), clock, logger)
         self._tasks = Tasks(partial(dispatcher.fatal, type(self).__name__))
 
     def setup(self) -> None:
@@ -177,7 +170,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             scheduler=self._dispatcher.scheduler,
             clock=self._clock,
         )
-        self._pages = PeerHandler(self._page_node)
+        self._pages = PageRoutes(self.actor_ref, self._replies, self._page_node, self._identity, self._raft)
         self._raft.tell(SetTransport(self.actor_ref))
         self._lease.tell(SetPeerClient(self.actor_ref, self._timeout_s))
         self._apply.tell(ObserveCluster(self.actor_ref))
@@ -196,7 +189,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             case AskSeat():
                 self._tasks.run(self._ask_seat(message))
             case FollowSeats():
-                self._listed, self._reporter = message
+                self._listed, self._pages.reporter = message
                 self._follow(self._cluster)
             case MembershipUpdate():
                 self._follow(message)
@@ -256,13 +249,19 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
     def measured(self, member: MemberId, round_trip_s: float) -> None:
         self._round_trips.setdefault(member, Histogram(ROUND_TRIP_BOUNDS_S)).observe(round_trip_s)
 
+    @override
+    def open_sink(self, message: Message) -> Sink:
+        return self._uploads.open_sink(message)
+
+    @override
+    def snapshot_arrived(self, message: Message, sink: Sink, upload: SnapshotHandler) -> None:
+        self._uploads.end(message, sink, upload)
+
     def _samples(self) -> list[Sample]:
         local = f"{self._identity.member_id:x}"
         samples = [
             *self._outgoing.metrics.samples(),
-            *self._received.samples(),
-            Sample("etcd_snap_db_fsync_duration_seconds", self._keep_times.distribution()),
-            Sample("etcd_snap_db_save_total_duration_seconds", self._save_times.distribution()),
+            *self._uploads.samples(),
             *(Sample("etcd_network_known_peers", 1, (local, f"{member.id:x}")) for member in self._cluster.members),
             *(Sample("etcd_network_known_peers", 0, (local, f"{member:x}")) for member in self._cluster.removed),
         ]
@@ -280,48 +279,6 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
                 times = self._round_trips[member].distribution()
                 samples.append(Sample("etcd_network_peer_round_trip_time_seconds", times, (remote,)))
         return samples
-
-    @override
-    def open_sink(self, message: Message) -> Sink:
-        try:
-            file = self._incoming.begin(message)
-        except OSError as error:
-            self._log_rejection(message, str(error))
-            raise
-        sender, started_s = message.sender, self._clock.monotonic_s()
-        self._received.began(sender)
-
-        def ended(succeeded: bool) -> None:
-            taken_s = self._clock.monotonic_s() - started_s
-            self._received.ended(sender, taken_s, succeeded=succeeded)
-            if succeeded:
-                self._save_times.observe(taken_s)
-
-        return Receiving(self._incoming, file, ended, partial(self._log_rejection, message))
-
-    def _log_rejection(self, message: Message, reason: str) -> None:
-        assert message.snapshot is not None, "checked where it was read"
-        index = message.snapshot.metadata.index
-        self._logger.error("rejected a snapshot", index=index, peer_id=f"{message.sender:x}", reason=reason)
-
-    @override
-    def snapshot_arrived(self, message: Message, sink: Sink, upload: SnapshotHandler) -> None:
-        assert message.snapshot is not None, "checked where it was read"
-        assert isinstance(sink, Receiving), "from open_sink"
-        index = message.snapshot.metadata.index
-        came_s = self._clock.monotonic_s()
-
-        def with_verdict(fault: str) -> None:
-            sink.ended(not fault)
-            if fault:
-                self._log_rejection(message, fault)
-                upload.answer(HTTPStatus.INTERNAL_SERVER_ERROR, fault)
-                return
-            self._keep_times.observe(self._clock.monotonic_s() - came_s)
-            self._logger.info("received a snapshot", index=index, peer_id=f"{message.sender:x}")
-            upload.answer(HTTPStatus.NO_CONTENT, "")
-
-        self._incoming.end(message, sink.file, with_verdict)
 
     # -- messages, snapshots and requests to members -----------------------------------------------------------------
 
@@ -376,13 +333,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         asked.reply_to.tell(Reply(asked.token, await ask_seat(self._links.client, asked.url)))
 
     def _handle_http(self, request: HttpRequest, responder: HttpResponder) -> None:
-        if request.path == REPORT_PATH and (reporter := self._reporter) is not None:
-            serve_report(
-                request, responder, lambda then: reporter.tell(Describe(self._replies.expect(then), self.actor_ref))
-            )
-        elif (request.method, request.path) == ("GET", STATUS_PATH):
-            serve_status(responder, self._identity, self._replies, self._raft)
-        elif not self._links.handle(request, responder):
+        if not self._links.handle(request, responder):
             self._pages.handle(request, responder)
 
     async def _drain(self, message: Drain) -> None:

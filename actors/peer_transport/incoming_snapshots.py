@@ -103,36 +103,3 @@ def _keep(file: SnapshotFile, v2_tree: bytes) -> str:
         file.discard()
         return str(error)
     return ""
-
-
-class Receiving:
-    """The Sink of a received snapshot, which reports how the transfer ended."""
-
-    def __init__(
-        self,
-        incoming: IncomingSnapshots,
-        file: SnapshotFile,
-        ended: Callable[[bool], None],
-        failed: Callable[[str], None],
-    ) -> None:
-        """Call *ended* with True if the transfer succeeds, and *failed* with the error of a write."""
-        self._incoming = incoming
-        self.file = file
-        self.ended = ended
-        self._failed = failed
-        self.finish = file.finish
-
-    def write(self, piece: bytes) -> None:
-        try:
-            self.file.write(piece)
-        except OSError as error:
-            self._failed(str(error))
-            raise
-
-    def sync(self, then: Callable[[], None]) -> None:
-        self._incoming.sync(self.file, then)
-
-    def discard(self) -> None:
-        """Delete the received data, and report the failure."""
-        self._incoming.discard(self.file)
-        self.ended(False)
