@@ -37,12 +37,13 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 MODULES: Final = {
-    "actors": "pending_replies read_index wal watch",
+    "actors": "pending_replies read_index watch",
     "actors/apply": "actor background_compaction snapshot_install snapshot_trigger store_writer subscribers",
     "actors/raft": "actor proposals",
     "actors/runtime": "actor_stats call_jobs loop_dispatcher scheduler",
     "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries queued_writes"
     " reads watch_streams writes",
+    "actors/wal": "actor full_disk stall_detector",
     "core": "metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
     "core/apply": "applier cost effects entry_kinds fast_path guarded header kv lease_moves metrics operations"

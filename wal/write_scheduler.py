@@ -1,6 +1,6 @@
 """The order of writes to the raft log, which makes recovery possible after a crash at any time.
 
-This module only makes decisions, and actors/wal.py performs the writes. A write is a `WriteBatch`. Batches are written
+This module only makes decisions, and WalActor performs the writes. A write is a `WriteBatch`. Batches are written
 and synced one at a time:
 
     idle --next_write--> writing --written-------> idle

@@ -20,7 +20,7 @@ from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import SetTransport
 from actcd.actors.raft.actor import RaftActor
 from actcd.actors.serve.actor import ServeActor
-from actcd.actors.wal import WalActor
+from actcd.actors.wal.actor import WalActor
 from actcd.core.raft.messages import MessageType
 from actcd.daemon.failpoints.injection import FailpointActorSystem, FailpointInjector, InterceptingRef
 from actcd.daemon.failpoints.registry import Failpoints

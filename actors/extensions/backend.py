@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, Final, assert_never
 
 from actcd.actors.extensions.inprocess import PEER
 from actcd.actors.extensions.outgoing_calls import OutgoingCalls
-from actcd.actors.messages.extension import WriteRequest
 from actcd.actors.messages.extension_listener import (
     Ack,
     CloseStream,
@@ -49,6 +48,7 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Sequence
 
+    from actcd.actors.messages.extension import WriteRequest
     from actcd.actors.messages.extension_listener import ListenerMessage
     from actcd.actors.messages.extension_supervisor import SupervisorMessage
     from actcd.actors.messages.serve import FromExtensions

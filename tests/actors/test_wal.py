@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pytest
 
-from actcd.actors import wal as wal_module
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import DiskFullUpdate
 from actcd.actors.messages.raft import DiskStallUpdate
 from actcd.actors.messages.wal import Append, ObserveDiskFull, ObserveStalls, SaveSnapshot
 from actcd.actors.runtime.address import Delivery
-from actcd.actors.wal import WalActor
+from actcd.actors.wal import actor as wal_module
+from actcd.actors.wal.actor import WalActor
 from actcd.core.raft.log import RaftLog
 from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, MemberId, Term

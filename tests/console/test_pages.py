@@ -107,7 +107,7 @@ def test_the_actors_page_shows_messages_between_actors(server: Server, open_page
         client.kv.Put(pb.PutRequest(key=b"told", value=b"v"))
     page.get_by_role("button", name="Wal").click()
     expect(page.get_by_role("heading", name="WalActor")).to_be_visible()
-    expect(page.get_by_text("actors/wal.py")).to_be_visible()
+    expect(page.get_by_text("actors/wal/actor.py")).to_be_visible()
     expect(page.get_by_role("cell", name="Append", exact=True)).to_be_visible()
     expect(page.locator(".arrows path").first).to_be_attached()
     expect(page.get_by_role("row", name="ConsoleActor")).to_contain_text("running")

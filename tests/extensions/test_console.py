@@ -264,5 +264,5 @@ def test_the_page_is_small_and_complete() -> None:
 
 def test_descriptions_of_actors_come_from_their_sources() -> None:
     """Compiled classes have no docstring."""
-    assert described("actcd.actors.wal", "WalActor").startswith("Makes the log durable.")
+    assert described("actcd.actors.wal.actor", "WalActor").startswith("Makes the log durable.")
     assert "Owns:" in described("actcd.actors.runtime.worker", "WorkerActor 2")

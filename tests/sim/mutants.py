@@ -14,7 +14,7 @@ from actcd.actors.messages.serve import ReadIndexResult
 from actcd.actors.messages.wal import Append, SaveSnapshot
 from actcd.actors.raft.actor import RaftActor
 from actcd.actors.serve.actor import ServeActor
-from actcd.actors.wal import WalActor
+from actcd.actors.wal.actor import WalActor
 from actcd.core.apply.overload import Hold
 from actcd.core.lease.lease_events import Checkpointed
 from actcd.core.mvcc.key_encoding import CURRENT

@@ -15,7 +15,7 @@ from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import SetTransport
 from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
 from actcd.actors.raft.actor import RaftActor
-from actcd.actors.wal import WalActor
+from actcd.actors.wal.actor import WalActor
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS
 from actcd.core.mvcc.upkeep.compaction import FINISHED, SCHEDULED
 from actcd.core.raft.messages import EntryType, MessageType

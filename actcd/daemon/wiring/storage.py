@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.apply.background_compaction import CompactionRate
 from actcd.actors.apply.snapshot_trigger import SnapshotPolicy
-from actcd.actors.wal import WalActor
+from actcd.actors.wal.actor import WalActor
 from actcd.core.apply.conf_state import encode_conf_state
 from actcd.core.membership import v2store
 from actcd.storage.received_snapshot import discard_received, replace_store, snapshot_path

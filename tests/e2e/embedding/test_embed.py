@@ -22,7 +22,7 @@ from actcd import testing
 from actcd.actors.extensions.api import ExtensionActor
 from actcd.actors.messages.extension import PageRequest, RpcRequest
 from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher
-from actcd.actors.wal import WalActor
+from actcd.actors.wal.actor import WalActor
 from actcd.daemon.embed import Cluster, ConfigError, ManagedServer, Node, NodeError, StartError
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect

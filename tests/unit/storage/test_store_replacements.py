@@ -14,7 +14,7 @@ from actcd.actors.messages.apply import InstallSnapshot
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.wal import Append, SaveSnapshot
 from actcd.actors.runtime.address import Delivery
-from actcd.actors.wal import WalActor
+from actcd.actors.wal.actor import WalActor
 from actcd.cli.tools.defrag import DEFRAG
 from actcd.cli.tools.migrate import MIGRATE
 from actcd.cli.tools.programs import run

@@ -8,7 +8,7 @@ actor itself. Mailboxes keep their order, so when the marker arrives, everything
 A sync may block for as long as the disk does. Therefore it never runs on the loop, which continues to serve requests,
 but in the kernel or on a thread (wal/background_sync.py). If several clients write, the loop prepares the next batch
 during this time. A single client waits only for this sync, so the loop stays awake for it, because waking up would
-take longer. RaftActor is notified of a sync that does not return, so that a better member can lead.
+take longer.
 
 A full disk is tolerated: a write without space leaves the log unchanged and is repeated on each tick. DiskSpaceActor
 makes this rare. Any other failure ends the process, because a failed sync may have lost data.
@@ -21,12 +21,12 @@ from functools import partial
 from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple, assert_never, final
 
 from actcd.actors.messages.common import Reply, Tick
-from actcd.actors.messages.disk_space import DiskFullUpdate
 from actcd.actors.messages.metrics import Collect, Collected
-from actcd.actors.messages.raft import DiskStallUpdate
 from actcd.actors.messages.wal import Append, DropOldSegments, ObserveDiskFull, ObserveStalls, SaveSnapshot, WalMessage
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.wal.full_disk import FullDiskTracker
+from actcd.actors.wal.stall_detector import StallDetector
 from actcd.core.metrics import SYNC_BOUNDS_S, Histogram, Sample
 from actcd.override import override
 from actcd.wal.errors import DiskFull
@@ -114,21 +114,14 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._background = background
         self._clock = clock
         self._logger = logger
-        self._observers: list[Address[DiskFullUpdate]] = []
         self._order = WriteScheduler(log.hard_state)
         self._flush_scheduled = False
         self._syncer_syncs = False
         self._writing_since_s = 0.0
-        self._stall_s = stall_s
-        self._ticked_s = self._resumed_s = 0.0
-        self._stalled = False
-        self._raft: Address[DiskStallUpdate] | None = None
+        self._stalls = StallDetector(stall_s, logger)
+        self._full_disk = FullDiskTracker(self._order, logger)
         self._alone = False
         self._syncs_are_short = True
-        self._full = False
-        self._has_logged_full = False
-        """Whether the full disk was logged. It stays set while the write of a snapshot file is repeated on each
-        tick."""
         self._written_bytes = 0
         self._write_times = Histogram(SYNC_BOUNDS_S)
         self._sync_times = Histogram(SYNC_BOUNDS_S)
@@ -145,7 +138,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
             case Append():
                 self._stage(message)
             case ObserveStalls():
-                self._raft, self._alone = message
+                self._stalls.observer, self._alone = message
             case _Flush():
                 self._flush_scheduled = False
                 self._write()
@@ -161,13 +154,13 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
                 if segments := self._log.take_needless():
                     self._janitor.tell(Work(_REMOVED, partial(self._log.remove, segments), self.actor_ref))
             case ObserveDiskFull():
-                self._observers.append(message.observer)
-                message.observer.tell(DiskFullUpdate(self._full))
+                self._full_disk.add_observer(message.observer)
             case Tick():
                 if self._background is not None:
                     self._background.poll()  # in case the loop missed the end of a sync
                 self._try_again()
-                self._check_for_stall(message.now_s)
+                self._full_disk.tick()
+                self._stalls.tick(message.now_s, self._writing_since_s if self._order.writing else None)
             case Collect():
                 message.reply_to.tell(Collected(message.round, self._samples()))
             case _:
@@ -261,10 +254,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
 
     def _finish_write(self, outcome: object) -> None:
         """Continue after a sync. *outcome* is its duration in seconds, or an error."""
-        if self._stalled:
-            self._stalled = False
-            self._logger.warning("the disk responds again")
-            self._tell_stalled()
+        self._stalls.end_write()
         if isinstance(outcome, DiskFull):
             self._refuse_write(outcome)  # the log has reverted the writes
             return
@@ -284,21 +274,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
 
     def _refuse_write(self, error: DiskFull) -> None:
         self._order.write_refused()
-        self._notice_full(str(error))
-
-    def _check_for_stall(self, now_s: float) -> None:
-        if now_s - self._ticked_s > self._stall_s / 2:
-            self._resumed_s = now_s  # the process or the machine was paused, which says nothing about the disk
-        self._ticked_s = now_s
-        waited_s = now_s - max(self._writing_since_s, self._resumed_s)
-        if self._order.writing and not self._stalled and waited_s > self._stall_s:
-            self._stalled = True
-            self._logger.error("the disk does not respond", waited_s=round(waited_s, 3))
-            self._tell_stalled()
-
-    def _tell_stalled(self) -> None:
-        if self._raft is not None:
-            self._raft.tell(DiskStallUpdate(self._stalled))
+        self._full_disk.note_refusal(error)
 
     def _samples(self) -> list[Sample]:
         return [
@@ -319,7 +295,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
     def _finish_file(self, outcome: object) -> None:
         if isinstance(outcome, DiskFull):
             self._order.file_refused()
-            self._notice_full(str(outcome))
+            self._full_disk.note_refusal(outcome)
             return
         assert isinstance(outcome, float), outcome
         self._save_times.observe(outcome)
@@ -338,20 +314,6 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._order.room()
         self._save_next_file()
         self._write()
-        if self._full and self._order.idle:
-            self._note_full(full=False)
-        self._has_logged_full &= self._full or self._order.has_files
-
-    def _notice_full(self, reason: str) -> None:
-        if not self._has_logged_full:
-            self._has_logged_full = True
-            self._logger.error("the disk is too full for the log", reason=reason)
-        self._note_full(full=True)
-
-    def _note_full(self, *, full: bool) -> None:
-        self._full = full
-        for observer in self._observers:
-            observer.tell(DiskFullUpdate(full))
 
 
 def _timed(write: Callable[[], object], clock: Clock, since_s: float | None = None) -> float | DiskFull:
