@@ -65,7 +65,7 @@ class AsyncElection(AsyncTenure):
     async def campaign(self, value: Value = b"", timeout: Duration | None = None) -> bool:
         """Stand for election with *value*, and wait to lead; return False if that was not within *timeout* seconds.
 
-        The task that leads stays in office, and takes the new value.  Other tasks that share the object wait.
+        The task that leads remains the leader, and takes the new value.  Other tasks that share the object wait.
         """
         encoded, place = encode(value), self._place()
         if place is not None and place.revision and place.owner is current():
@@ -90,7 +90,7 @@ class AsyncElection(AsyncTenure):
 
     @coroutine_function
     def run(self, job: JobFunction[T], value: Value = b"") -> Coroutine[Any, Any, T | None]:
-        """Run *job* whenever this client leads: campaign with *value*, and again after each loss of the office.
+        """Run *job* whenever this client leads: campaign with *value*, and again after each loss of leadership.
 
         At a loss, the job is stopped: a blocking one by the threading.Event that is its argument, a coroutine function
         by cancellation.  If the job ends by itself, this resigns, and returns its result or raises its error; but after
@@ -178,7 +178,7 @@ class AsyncElection(AsyncTenure):
             await self._end(released, may_raise=may_raise)
 
     async def _serve(self, place: Place, job: Job[T], is_wanted: Callable[[], bool]) -> tuple[T | None] | None:
-        """Run *job* for one term, and end the tenure.  Return its result if it has ended by itself, in office."""
+        """Run *job* for one term, and end the tenure.  Return its result if it has ended by itself, as leader."""
         renewer = self._connections.renewer
         self._jobs[place] = job
         try:

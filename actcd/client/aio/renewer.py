@@ -113,7 +113,7 @@ class Renewer:
         self._jobs.add(job)
 
     def remove_job(self, job: Job[Any]) -> None:
-        """Record that *job* has ended, and has given up its office."""
+        """Record that *job* has ended, and has given up its leadership."""
         self._jobs.discard(job)
         self._changed.set()
 

@@ -66,7 +66,7 @@ class Election(Tenure):
     def campaign(self, value: Value = b"", timeout: Duration | None = None) -> bool:
         """Stand for election with *value*, and wait to lead; return False if that was not within *timeout* seconds.
 
-        The thread that leads stays in office, and takes the new value.  Other threads that share the object wait.
+        The thread that leads remains the leader, and takes the new value.  Other threads that share the object wait.
         """
         encoded, place = encode(value), self._place()
         if place is not None and place.revision and place.owner is current():
@@ -91,7 +91,7 @@ class Election(Tenure):
 
     @coroutine_function
     def run(self, job: JobFunction[T], value: Value = b"") -> T | None:
-        """Run *job* whenever this client leads: campaign with *value*, and again after each loss of the office.
+        """Run *job* whenever this client leads: campaign with *value*, and again after each loss of leadership.
 
         At a loss, the job is stopped: a blocking one by the threading.Event that is its argument, a coroutine function
         by cancellation.  If the job ends by itself, this resigns, and returns its result or raises its error; but after
@@ -177,7 +177,7 @@ class Election(Tenure):
             self._end(released, may_raise=may_raise)
 
     def _serve(self, place: Place, job: Job[T], is_wanted: Callable[[], bool]) -> tuple[T | None] | None:
-        """Run *job* for one term, and end the tenure.  Return its result if it has ended by itself, in office."""
+        """Run *job* for one term, and end the tenure.  Return its result if it has ended by itself, as leader."""
         renewer = self._connections.renewer
         self._jobs[place] = job
         try:

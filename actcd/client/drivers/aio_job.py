@@ -1,4 +1,4 @@
-"""A function of the program that is cancelled when its office is lost."""
+"""A function of the program that is cancelled when its leadership is lost."""
 
 from __future__ import annotations
 
