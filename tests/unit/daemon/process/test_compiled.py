@@ -41,6 +41,7 @@ def tree(tmp_path: Path) -> Path:
     for package in (*PACKAGES, "daemon"):
         shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("__pycache__", "*.so"))
         (tmp_path / "actcd" / package).symlink_to(f"../{package}")
+    (tmp_path / "tools").symlink_to(compiled.ROOT / "tools")
     library_path(tmp_path / "actcd").touch()
     return tmp_path
 
