@@ -6,6 +6,7 @@ file belongs to both actcd and actcd-client, and the full package takes preceden
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 from typing import Any, Final
 
@@ -63,9 +64,9 @@ class SourcesHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
         The repository itself must not be on Python's path: its folders, such as config, would hide those of programs.
         """
         folder = Path(self.root, ".editable").resolve()
+        shutil.rmtree(folder, ignore_errors=True)  # in a copy of the checkout, the link may have become a folder
         folder.mkdir(exist_ok=True)
         (folder / ".gitignore").write_text("*\n")
-        (folder / "actcd").unlink(missing_ok=True)
         (folder / "actcd").symlink_to(repository / "actcd", target_is_directory=True)
         (folder / "path").write_text(f"{folder}\n")
         return folder / "path"
