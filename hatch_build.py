@@ -77,6 +77,7 @@ def link_package(folder: Path) -> None:
     An import hook would need no folder, but type checkers and editors do not run hooks.
     """
     folder.mkdir(exist_ok=True)
+    (folder / ".gitignore").write_text("*\n", "utf-8")  # for checkouts of earlier releases
     link = folder / "actcd"
     if not link.is_symlink():
         shutil.rmtree(link, ignore_errors=True)  # the checkout may have been copied by a tool that follows links
