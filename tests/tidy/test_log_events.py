@@ -107,7 +107,7 @@ def test_no_event_is_documented_twice() -> None:
 def test_every_warning_and_error_has_an_event_id() -> None:
     serious = {message for message, level in logged() if level not in {"debug", "info"}}
     assert sorted(serious - set(MESSAGES.values())) == [], (
-        "A new message needs an id in daemon/logging/event_ids.py, in tests/tidy/event_ids.txt, and after its level in "
+        "A new message needs an id in actcd/daemon/logging/event_ids.py, in tests/tidy/event_ids.txt, and in "
         "docs/log-events.md: | warn `the-id` |. A reworded one keeps its id: change its text in event_ids.py"
     )
     named = {message for message, _ in logged()} & set(MESSAGES.values())
