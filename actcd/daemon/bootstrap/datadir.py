@@ -145,8 +145,12 @@ def take(path: str | Path, wal_dir: str | Path, log: Log, *, durable: bool = Tru
     taken = DataDirectory(root, wal, found.content, _lock(root))
     if durable:
         # Sync existing folders, too: the process that created them may have crashed before the sync.
-        for directory in (root / "member", root, root.absolute().parent, wal.absolute().parent):
+        nearest = dict.fromkeys((root / "member", root, root.absolute().parent, wal.absolute().parent))
+        for directory in nearest:
             _sync_names(directory)
+        for directory in sorted({*_folders_above(root), *_folders_above(wal)} - nearest.keys()):
+            with suppress(OSError):  # usually old, and not the member's own
+                sync_path(directory)
     return taken
 
 
@@ -190,6 +194,16 @@ def _create(directory: Path, log: Log) -> None:
     mode = stat.S_IMODE(directory.stat().st_mode)
     if mode != DIRECTORY_MODE:
         log.warning("directory does not have the recommended mode", path=str(directory), mode=f"{mode:o}")
+
+
+def _folders_above(directory: Path) -> list[Path]:
+    """Return the folders whose entries may have been created for *directory*: those above it, in its file system."""
+    folders = []
+    directory = directory.resolve()
+    while directory != directory.parent and not os.path.ismount(directory):
+        directory = directory.parent
+        folders.append(directory)
+    return folders
 
 
 def _sync_names(directory: Path) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 import stat
@@ -152,8 +153,20 @@ def test_the_names_of_directories_are_durable(tmp_path: Path, monkeypatch: pytes
     monkeypatch.setattr(os, "fsync", lambda descriptor: synced.append(Path(f"/proc/self/fd/{descriptor}").readlink()))
     for _ in range(2):
         synced.clear()
-        take(tmp_path / "data", tmp_path / "elsewhere" / "wal", Warnings()).close()
-        assert set(synced) == {tmp_path / "data" / "member", tmp_path / "data", tmp_path, tmp_path / "elsewhere"}
+        take(tmp_path / "a/b/data", tmp_path / "c/d/wal", Warnings()).close()
+        names = ("", "a", "a/b", "a/b/data", "a/b/data/member", "c", "c/d")
+        assert set(synced) - set(tmp_path.parents) == {tmp_path / name for name in names}
+
+
+def test_a_distant_folder_that_cannot_be_synced_does_not_prevent_the_start(tmp_path, monkeypatch):
+    def fsync(descriptor):
+        if os.path.samestat(os.fstat(descriptor), tmp_path.stat()):
+            raise OSError(errno.EROFS, os.strerror(errno.EROFS))
+
+    monkeypatch.setattr(os, "fsync", fsync)
+    directory = taken(tmp_path / "a/b/data", Warnings())
+    assert directory.member.is_dir()
+    directory.close()
 
 
 def test_other_modes_only_warn(tmp_path: Path) -> None:
