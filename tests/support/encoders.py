@@ -22,3 +22,9 @@ def encode_conf_change_v2(change):
         context=change.context or None,
     )
     return message.SerializeToString(deterministic=True)
+
+
+def encode_v2_request(method: bytes, path: bytes, value: bytes) -> bytes:
+    """Return an etcdserverpb.Request with id 300. Its other fields are written as zero."""
+    texts = b"".join(bytes((tag, len(text))) + text for tag, text in ((0x12, method), (0x1A, path), (0x22, value)))
+    return b"\x08\xac\x02" + texts + b"\x28\x00\x32\x00\x38\x00"

@@ -6,18 +6,13 @@ import pytest
 
 from actcd.core.apply.v2_request import Attributes, ClusterVersion, V2Request, decode_v2_request, v2_request
 from actcd.core.types import MemberId, RequestId
-
-
-def encoded(method: bytes, path: bytes, value: bytes) -> bytes:
-    """Return an etcdserverpb.Request with id 300. Its other fields are written as zero."""
-    texts = b"".join(bytes((tag, len(text))) + text for tag, text in ((0x12, method), (0x1A, path), (0x22, value)))
-    return b"\x08\xac\x02" + texts + b"\x28\x00\x32\x00\x38\x00"
+from tests.support.encoders import encode_v2_request
 
 
 def test_attributes() -> None:
     """A member of etcd 3.5 publishes its name and client URLs only in this form."""
     value = b'{"name":"m1","clientURLs":["http://127.0.0.1:2379"]}'
-    request = v2_request(encoded(b"PUT", b"/0/members/8e9e05c52164694d/attributes", value))
+    request = v2_request(encode_v2_request(b"PUT", b"/0/members/8e9e05c52164694d/attributes", value))
     assert request is not None
     assert request.id == RequestId(300)
     assert decode_v2_request(request) == Attributes(MemberId(0x8E9E05C52164694D), "m1", ("http://127.0.0.1:2379",))
@@ -25,7 +20,7 @@ def test_attributes() -> None:
 
 def test_cluster_version() -> None:
     """A leader of etcd 3.5 may set the cluster version in this form."""
-    request = v2_request(encoded(b"PUT", b"/0/version", b"3.5.0"))
+    request = v2_request(encode_v2_request(b"PUT", b"/0/version", b"3.5.0"))
     assert request is not None
     assert decode_v2_request(request) == ClusterVersion("3.5.0")
 
