@@ -113,6 +113,21 @@ def test_watching_a_range_needs_the_permission_to_read_it(
     assert refusal == ("" if reads else "rpc error: code = PermissionDenied desc = etcdserver: permission denied")
 
 
+def test_every_change_that_takes_a_right_from_a_user_is_noticed():
+    """Only the watches of these users are checked again. This tries all pairs of some similar rules."""
+    some = [Permission(kind, b"a", end) for kind in (READ, WRITE, READWRITE) for end in (b"", b"c")]
+    states = []
+    for held, granted in product((None, (), ("one",), ("two",), ("root",)), (None, *product(some), (some[0], some[3]))):
+        users = {} if held is None else {"user": User("user", b"", held)}
+        roles = {"two": Role("two")} | ({} if granted is None else {"one": Role("one", granted)})
+        rules = AuthRules(True, 5, users, roles)
+        asked = product(((b"a", b""), (b"b", b"")), (READ, WRITE))
+        states.append((rules, {right for right in asked if allowed(rules, AuthInfo("user", 5), *right)}))
+    for (before, had), (after, has) in product(states, repeat=2):
+        if had - has:
+            assert after.users_with_less(before) == {"user"}, (before.users, before.roles, after.users, after.roles)
+
+
 def operations() -> st.SearchStrategy[RequestOp]:
     """Generate operations of a transaction, nested up to two levels deep."""
     single = st.one_of(
