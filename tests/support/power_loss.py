@@ -1,17 +1,23 @@
 """The states in which a power loss can leave a folder, built from the system calls of a real process.
 
 strace records the calls. A file keeps its synced contents, and any prefix of its later changes, the last of which may
-be torn. A folder keeps its synced entries, and any subset of the later changes to them.
+be torn. A folder keeps its synced entries, and any subset of the later changes to them. Tests open
+random ones of these images, or all extreme ones.
 """
 
 import os
 import re
 import subprocess
+from itertools import takewhile
 from pathlib import Path
 
 CALLS = "openat,write,pwrite64,ftruncate,fsync,fdatasync,?open,?rmdir," + ",".join(
     f"?{name},?{name}at" for name in ("mkdir", "rename", "link", "unlink")
 )
+HIDDEN_SYNCS = "io_uring_setup,io_setup"
+"""These calls fail, because the record would lack the syncs that they allow. A member then syncs on a thread."""
+_UNREAD = {"LOG", "LOG.old"}
+"""LevelDB's messages for operators, which would only multiply the images."""
 _LINE = re.compile(r"(\d+) +(?:<\.\.\. \w+ resumed>)?(.*?)( <unfinished \.\.\.>)?")
 _CALL = re.compile(r"(\w+)\((.*)\) += (\d+).*")
 """A call that has succeeded."""
@@ -32,27 +38,56 @@ class Node:
         self.changes.append(changed)
         self.entries = {name: node for name, node in {**self.entries, **changed}.items() if node}
 
-    def write_image(self, path, random):
-        durable, later = self.changes[: self.synced_count], self.changes[self.synced_count :]
-        if self.is_folder:
-            path.mkdir()
-            share = random.choice((0, 0.5, 0.9, 1))
-            entries = {}
-            for changed in durable + [each for each in later if random.random() < share]:
-                entries |= changed
-            for name, node in entries.items():
-                if node:
-                    node.write_image(path / name, random)
-            return
-        kept = later[: random.choice((0, random.randint(0, len(later)), len(later) - 1, len(later)))]
-        if kept and kept[-1][1] and random.random() < 0.2:
-            kept[-1] = kept[-1][0], kept[-1][1][: random.randrange(len(kept[-1][1]))]
-        with path.open("wb", buffering=0) as file:
-            for at, data in durable + kept:
-                if data is None:
-                    file.truncate(at)
-                else:
-                    os.pwrite(file.fileno(), data, at)
+    def image(self, survivors):
+        """Return a folder as a dict, and a file as its changes. *survivors* selects among a node's unsynced changes."""
+        changes = self.changes[: self.synced_count] + survivors(self, self.changes[self.synced_count :])
+        if not self.is_folder:
+            return changes
+        entries = {name: node for changed in changes for name, node in changed.items()}
+        return {name: node.image(survivors) for name, node in entries.items() if node and name not in _UNREAD}
+
+
+def nothing(_node, _unsynced):
+    return []
+
+
+def only_removals(node, unsynced):
+    """Deletions and truncations survive, without the data that has made them safe."""
+    if node.is_folder:
+        return [changed for changed in unsynced if not any(changed.values())]
+    return list(takewhile(lambda change: change[1] is None, unsynced))
+
+
+def only_names(node, unsynced):
+    return unsynced if node.is_folder else []
+
+
+def only_contents(node, unsynced):
+    return [] if node.is_folder else unsynced
+
+
+def at_random(random, node, unsynced):
+    if node.is_folder:
+        share = random.choice((0, 0.5, 0.9, 1))
+        return [each for each in unsynced if random.random() < share]
+    kept = unsynced[: random.choice((0, random.randint(0, len(unsynced)), len(unsynced) - 1, len(unsynced)))]
+    if kept and kept[-1][1] and random.random() < 0.2:
+        kept[-1] = kept[-1][0], kept[-1][1][: random.randrange(len(kept[-1][1]))]
+    return kept
+
+
+def write_image(image, path):
+    if isinstance(image, dict):
+        path.mkdir()
+        for name, each in image.items():
+            write_image(each, path / name)
+        return
+    with path.open("wb", buffering=0) as file:
+        for at, data in image:
+            if data is None:
+                file.truncate(at)
+            else:
+                os.pwrite(file.fileno(), data, at)
 
 
 class Disk:
@@ -63,7 +98,22 @@ class Disk:
         self.top = Node(is_folder=True)
         self._open = {}
         """Node and offset by descriptor."""
-        self.printed = b""
+        self._printed = b"0 "
+
+    @property
+    def promised(self):
+        """The last number that the process has passed to promise()."""
+        return int(self._printed.split()[-1])
+
+    def images(self, record, *all_survivors):
+        """Return each distinct image of all moments, with the last promise at which a power loss could leave it."""
+        images, promises = [], {}
+        for _ in self.replay(record):
+            for survivors in all_survivors:
+                if (image := self.top.image(survivors)) not in images:
+                    images.append(image)
+                promises[images.index(image)] = self.promised
+        return [(images[at], promised) for at, promised in promises.items()]
 
     def replay(self, record):
         """Yield the name of each call after applying it. A sync covers the changes that ended before it began."""
@@ -94,7 +144,7 @@ class Disk:
         descriptor = int(arguments[0][1])
         node, offset = self._open.get(descriptor, (None, 0))
         if descriptor == 1:
-            self.printed += _decoded(arguments[1][0])
+            self._printed += _decoded(arguments[1][0])
         elif node is None or not Path(os.fsdecode(folder)).is_relative_to(self._root):
             return False
         elif call == "write":
@@ -138,6 +188,11 @@ class Disk:
         return node
 
 
+def promise(number):
+    """In the recorded process: state that everything up to *number* is durable."""
+    os.write(1, b"%d " % number)
+
+
 def can_record():
     try:
         return not subprocess.run(["strace", "true"], capture_output=True, check=False).returncode
@@ -147,7 +202,8 @@ def can_record():
 
 def record_calls(command, record):
     """Run *command*, and write its calls to the file *record*."""
-    options = ["-f", "-qq", "-y", "-xx", "-s", "10000000", "-e", f"trace={CALLS}"]
+    options = ["-f", "-qq", "-y", "-xx", "-s", "10000000", "--seccomp-bpf"]
+    options += ["-e", f"trace={CALLS},{HIDDEN_SYNCS}", "-e", f"inject={HIDDEN_SYNCS}:error=ENOSYS"]
     subprocess.run(["strace", *options, "-o", record, *command], check=True, stdout=subprocess.PIPE)
 
 

@@ -1,0 +1,121 @@
+"""The programs whose system calls test_power_loss.py records. Arguments: the name of a load, a folder, its options."""
+
+import json
+import sys
+from pathlib import Path
+from random import Random
+
+import actcd
+from actcd.core.mvcc.store import Store
+from actcd.files import piecewise_delete
+from actcd.storage import leveldb, leveldb_opening, leveldb_repair
+from actcd.storage.records import cleaning, log, segment
+from tests.support.power_loss import promise
+
+ENTRIES_COUNT = 150
+DEFAULT_TIMEOUTS = {"heartbeat-interval": 100, "election-timeout": 1000}
+"""A Node has shorter ones."""
+
+
+def changes_of(index):
+    """Return an entry's changes: long keys that fill LevelDB's log, and a unique key that reveals a lost batch."""
+    random = Random(index)
+    changes = {b"%d" % random.randrange(20) * 800: random.choice((None, b"%d" % index * 99)) for _ in range(3)}
+    return {**changes, b"once %d" % index: b"v"}
+
+
+class SmallStore:
+    """A store with files so small that LevelDB changes its log and merges tables all the time."""
+
+    def __init__(self, folder, segment_size_bytes):
+        leveldb_opening.WRITE_BUFFER_SIZE_BYTES = 64 << 10
+        leveldb_repair.MANIFEST_BYTES_MAX = 5000
+        segment.SEGMENT_SIZE_BYTES = log.SEGMENT_SIZE_BYTES = cleaning.SEGMENT_SIZE_BYTES = segment_size_bytes
+        cleaning.SMALL_SIZE_BYTES = piecewise_delete.PIECE_BYTES = segment_size_bytes // 3
+        self._folder = folder / "db"
+        self.store = Store.open(leveldb.open_leveldb(self._folder))
+
+    def apply(self, *, compacts, syncs):
+        """Apply the next entry. After a sync, promise its index."""
+        store, index = self.store, self.store.applied_index + 1
+        transaction = store.transaction()
+        for key, value in changes_of(index).items():
+            transaction.put(key, value) if value else transaction.delete_range(key, b"")
+        transaction.end()
+        if compacts:
+            store.begin_compaction(store.revision - 3)
+        store.compaction_step(10)
+        store.advance(index, 1)
+        store.flush(sync=syncs)
+        if syncs:
+            promise(index)
+
+    def collect_garbage(self):
+        self.store.backend.collect_garbage()
+        self.store.backend.purge_obsolete_files()
+
+    def defragment(self):
+        self.store.backend.compact()
+
+    def restart(self):
+        self.store.close()
+        self.store = Store.open(leveldb.open_leveldb(self._folder))
+
+    def renew(self):
+        self.store.backend.prepare_renewal()
+        self.store.backend.renew()
+
+
+def random_upkeep(folder, seed):
+    small, random = SmallStore(folder, 60_000), Random(seed)
+    upkeep = [small.collect_garbage] * 10 + [small.defragment, small.restart] + [small.renew] * 3
+    for index in range(1, ENTRIES_COUNT + 1):
+        small.apply(compacts=index % 12 == 0, syncs=random.random() < 0.08)
+        if (chosen := random.randrange(50)) < len(upkeep):
+            upkeep[chosen]()
+    small.store.close()
+
+
+def each_upkeep(folder):
+    """Run each kind of upkeep once, after entries of which the last is not synced."""
+    small = SmallStore(folder, 20_000)
+    for upkeep in (small.renew, small.restart, small.collect_garbage, small.defragment):
+        small.apply(compacts=upkeep == small.collect_garbage, syncs=False)
+        small.apply(compacts=False, syncs=False)
+        small.apply(compacts=False, syncs=True)
+        small.apply(compacts=False, syncs=False)
+        files = set(small.store.backend.log.segments)
+        upkeep()
+    assert files - set(small.store.backend.log.segments), "the defragmentation has rewritten no file"
+    small.apply(compacts=False, syncs=True)
+    small.store.close()
+
+
+def node_in(folder, settings):
+    """Return a member whose data directory, and any `wal-dir`, are below *folder*."""
+    paths = {name: folder / settings[name] for name in settings.keys() & {"data-dir", "wal-dir"}}
+    return actcd.Node(folder / "data", settings={**settings, **paths})
+
+
+def member(folder, **settings):
+    """Write before and after a defragmentation and a restart. Each value is its revision, which is then promised."""
+
+    def put(*revisions):
+        with actcd.Client(node.endpoint) as client:
+            for revision in revisions:
+                client.put(f"key {revision % 3}", str(revision))
+                promise(revision)
+
+    with node_in(folder, DEFAULT_TIMEOUTS | settings) as node:
+        put(2, 3, 4, 5, 6)
+        with actcd.Client(node.endpoint) as client:
+            client.compact(6, physical=True)
+            client.admin.defragment()
+        put(7, 8)
+        node.stop()
+        node.start()
+        put(9, 10)
+
+
+if __name__ == "__main__":
+    globals()[sys.argv[1]](Path(sys.argv[2]), **json.loads(sys.argv[3]))
