@@ -2,8 +2,9 @@
 
 The program runs once, in this process. Before each of its writes, syncs and changes of names, its folder is copied in
 the state that a start would find: all written data after a kill; after a power failure only synced data, or that and
-half of what was appended later. LevelDB's own syncs are not observed. All its files count as synced except its log, for
-which it guarantees nothing. The folder of records beside them has only what was synced.
+half of what was appended later, or that without the files that were deleted later. LevelDB's own syncs are not
+observed. All its files count as synced except its log, for which it guarantees nothing. The folder of records beside
+them has only what was synced.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     Look = Callable[[str, Path], None]
 
 KILLED, POWER_LOST, PARTLY_SYNCED = "killed", "power lost", "power lost, with half of what was not synced"
+DELETIONS_SYNCED = "power lost, with the deletions that were not synced"
 _SYNCS = ("fsync", "fdatasync")
 _CHANGES = ("pwrite", "ftruncate", "rename", "unlink", "rmdir", "mkdir")
 
@@ -53,7 +55,8 @@ class Moments:
             monkeypatch.setattr(LevelDbBackend, name, self._watched(getattr(LevelDbBackend, name)))
 
     def end(self) -> None:
-        """Check the remains of the complete program, then stop watching."""
+        """Check all remains of the complete program, also those that an earlier moment has left. Then stop watching."""
+        self._seen.clear()
         self._see()
         self._looking = True
         for descriptor in self._held.values():
@@ -92,7 +95,7 @@ class Moments:
         self._looking = True
         self._count += 1
         try:
-            for fate in (KILLED, POWER_LOST, PARTLY_SYNCED):
+            for fate in (KILLED, POWER_LOST, PARTLY_SYNCED, DELETIONS_SYNCED):
                 if fate is KILLED:
                     _copy(self._folder, self._left)
                 else:
@@ -121,6 +124,8 @@ class Moments:
             return
         for name, each in self._names.get(inode, {}).items():
             held = Path(f"/proc/self/fd/{self._held[each]}")
+            if fate is DELETIONS_SYNCED and not held.stat().st_nlink and not (now / name).exists():
+                continue
             if held.is_dir():
                 self._lay(each, target / name, fate)
             else:
@@ -129,7 +134,7 @@ class Moments:
 
 def _left_of(content: bytes, synced: bytes, fate: str) -> bytes:
     """Return the durable contents of a file whose last sync may have had other content."""
-    if fate is POWER_LOST or not content.startswith(synced):
+    if fate is not PARTLY_SYNCED or not content.startswith(synced):
         return synced
     return content[: (len(synced) + len(content)) // 2]
 

@@ -30,9 +30,10 @@ def test_a_sync_covers_every_log_and_the_directory(tmp_path: Path, monkeypatch: 
     monkeypatch.setattr(os, "fsync", sync)
     backend.write([(b"c", bytes(100))])
     assert not synced
+    (tmp_path / "db" / "000001.log").write_bytes(b"the previous log, until its table is written")
     backend.write([(b"c2", b"")], sync=True)
     logs = set((tmp_path / "db").glob("*.log"))
-    assert logs
+    assert len(logs) == 2
     assert synced == logs | {tmp_path / "db"}
     synced.clear()
     backend.sync()

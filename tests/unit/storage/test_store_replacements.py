@@ -193,6 +193,7 @@ class Case(NamedTuple):
     folder: Path
     """The folder that it writes to."""
     run: Callable[[], object]
+    """A start returns its member, because a stop would sync what the start has not."""
     start: Callable[[Path], Found]
     """Start with the remains of the folder."""
     old: Found
@@ -220,7 +221,7 @@ def install_at_the_start(member: Path, scratch: Path) -> Case:
     receive(member / "member" / "snap", snapshot.metadata.index, scratch)
     note(node, snapshot)
     node.applier.store.backend.close()
-    return Case(member, lambda: stop(started(member)), found, NEW, NEW)
+    return Case(member, partial(started, member), found, NEW, NEW)
 
 
 def restore(member: Path, scratch: Path, *more: str) -> Case:
@@ -251,7 +252,7 @@ def renew_the_derived(member: Path, _scratch: Path) -> Case:
     with closing(open_leveldb(member / "member" / "db")) as backend:
         backend.write([(key, None) for key in backend.scan_keys(CURRENT, after(CURRENT))])
         backend.write([(REBUILD_MARK, b"")], sync=True)
-    return Case(member, lambda: stop(started(member)), found, OLD, OLD)
+    return Case(member, partial(started, member), found, OLD, OLD)
 
 
 def migrate(member: Path, _scratch: Path) -> Case:
@@ -280,7 +281,7 @@ def defragment(member: Path, _scratch: Path) -> Case:
 def force_new_cluster(member: Path, _scratch: Path) -> Case:
     """A start with --force-new-cluster. After an interruption, the next start continues."""
     alone = Found(OLD.keys, ("a",))
-    return Case(member, lambda: stop(started(member, force=True)), partial(found, force=True), alone, alone)
+    return Case(member, partial(started, member, force=True), partial(found, force=True), alone, alone)
 
 
 def force_new_cluster_once(member: Path, _scratch: Path) -> Case:
@@ -307,7 +308,10 @@ def force_new_cluster_once(member: Path, _scratch: Path) -> Case:
 def test_the_state_is_either_old_or_new(
     case: Callable[[Path, Path], Case], member: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The next start finds either the complete old state or the complete new one, with a matching log."""
+    """The next start finds either the complete old state or the complete new one, with a matching log.
+
+    Once the operation has returned, it finds the new one.
+    """
     folder, run, start, old, new = case(member, tmp_path / "scratch")
     seen: list[Found] = []
 
@@ -316,6 +320,26 @@ def test_the_state_is_either_old_or_new(
         assert seen[-1] in (old, new), moment
 
     moments = Moments(folder, look, monkeypatch)
-    run()
+    result = run()
+    unfinished_count = len(seen)
     moments.end()
+    if isinstance(result, BootstrappedServer):
+        stop(result)
     assert (seen[0], start(folder)) == (old, new)
+    assert all(each == new for each in seen[unfinished_count:])
+
+
+@needs_linux
+def test_a_received_snapshot_is_complete_or_absent_and_durable_once_it_is_kept(member, tmp_path, monkeypatch):
+    folder, exported, seen = member / "member" / "snap", tmp_path / "scratch", set()
+    index = leaders(member, exported).metadata.index
+
+    def look(_moment, left):
+        seen.add(tuple(path.read_bytes() for path in left.glob("*.snap.db")))
+
+    moments = Moments(folder, look, monkeypatch)
+    receive(folder, index, exported)
+    assert seen <= {(), (exported.read_bytes(),)}
+    seen.clear()
+    moments.end()
+    assert seen == {(exported.read_bytes(),)}
