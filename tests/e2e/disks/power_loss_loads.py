@@ -84,9 +84,9 @@ def each_upkeep(folder):
         small.apply(compacts=False, syncs=False)
         small.apply(compacts=False, syncs=True)
         small.apply(compacts=False, syncs=False)
-        files = set(small.store.backend.log.segments)
+        files = set(folder.glob("db/records/*"))
         upkeep()
-    assert files - set(small.store.backend.log.segments), "the defragmentation has rewritten no file"
+    assert not all(map(Path.exists, files)), "the defragmentation has replaced no file"
     small.apply(compacts=False, syncs=True)
     small.store.close()
 
