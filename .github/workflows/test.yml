@@ -18,5 +18,6 @@ jobs:
         with:
           python-version: ${{ matrix.python }}
       - run: make test
+      - run: sudo apt-get update && sudo apt-get install --yes strace  # for the tests of power losses
       - run: make test-all MUST_COMPILE=1
       - run: make docs

@@ -20,7 +20,7 @@ from actcd.actors.lease.actor import LeaseActor
 from actcd.actors.membership.actor import MembershipActor
 from actcd.actors.raft.actor import RaftActor
 from actcd.actors.serve.actor import ServeActor
-from actcd.actors.wal import WalActor
+from actcd.actors.wal.actor import WalActor
 from actcd.actors.watch import WatchActor
 from actcd.config.feature_gates import GATES, GateSwitch
 from actcd.config.schema import BY_NAME
