@@ -63,7 +63,7 @@ class SourcesHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
 
         The repository itself must not be on Python's path: its folders, such as config, would hide those of programs.
         """
-        folder = Path(self.root, ".editable").resolve()
+        folder = Path(self.root).resolve() / ".editable"
         shutil.rmtree(folder, ignore_errors=True)  # in a copy of the checkout, the link may have become a folder
         folder.mkdir(exist_ok=True)
         (folder / ".gitignore").write_text("*\n")
