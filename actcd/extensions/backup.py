@@ -18,6 +18,7 @@ from typing import BinaryIO, final
 
 from actcd.extension import OK, ExtensionActor, SoftState, StreamEnded, StreamMessage
 from actcd.extensions.backup_files import PART, Backup, backups_in, due_in_s, expendable, file_name, safe
+from actcd.files.owners import make_folder
 from actcd.files.piecewise_delete import delete_in_pieces
 from actcd.files.replace import put_in_place
 from actcd.override import override
@@ -72,7 +73,7 @@ class BackupActor(ExtensionActor):
         """Remove the partial file of a crash, and schedule the next backup."""
         self._options: BackupOptions = self.node.options
         self._folder = Path(self._options.folder)
-        self._folder.mkdir(parents=True, exist_ok=True)
+        make_folder(self._folder, None, 0o777)
         self._part = self._folder / f"{self._options.prefix}-{safe(self.node.member_name)}{PART}"
         self._part.unlink(missing_ok=True)
         self._file: BinaryIO | None = None

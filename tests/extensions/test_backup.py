@@ -300,3 +300,10 @@ def test_invalid_options_are_rejected(options: dict[str, Any]) -> None:
     """They are rejected at the start."""
     with pytest.raises(ValueError, match=r"option|every-s"):
         BackupOptions(**options)
+
+
+def test_the_names_of_new_folders_are_synced(make, tmp_path, monkeypatch):
+    synced = []
+    monkeypatch.setattr("actcd.files.datasync.sync_path", synced.append)
+    make(tmp_path / "new" / "backups")
+    assert synced == [tmp_path, tmp_path / "new"]

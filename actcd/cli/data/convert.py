@@ -37,6 +37,7 @@ from actcd.core.wire import tags
 from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE, ETCD_ORIGINAL
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import PosixFileSystem
+from actcd.files.owners import make_folder
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.leveldb import open_leveldb
@@ -277,8 +278,9 @@ def _convert(data_dir: Path, wal_dir: Path, output: Path, fill: Callable[[Path, 
 def _copy_log(data_dir: Path, wal_dir: Path, building: Path) -> None:
     """Create the data directory *building* with the log and the snapshot files, but without a store."""
     member = building / "member"
+    make_folder(building.parent, None, 0o777)
     for path in (building, member, member / "snap", member / "wal"):
-        path.mkdir(mode=DIRECTORY_MODE, parents=path is building)
+        path.mkdir(mode=DIRECTORY_MODE)
     for path in sorted(wal_dir.glob("*.wal")):
         shutil.copy2(path, member / "wal" / path.name)
     for pattern in _SNAPSHOT_FILES:

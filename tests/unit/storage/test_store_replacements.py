@@ -256,14 +256,14 @@ def renew_the_derived(member: Path, _scratch: Path) -> Case:
 
 
 def migrate(member: Path, _scratch: Path) -> Case:
-    """`actcd migrate` from etcd's data directory."""
+    """`actcd migrate` from etcd's data directory, into a folder that does not exist."""
     folder, source = member.with_name("converted"), member.with_name("etcd")
     assert run(MIGRATE, [f"--data-dir={member}", "--to=etcd", f"--output-dir={source}"]) == 0
     folder.mkdir()
-    arguments = [f"--data-dir={source}", "--to=actcd", f"--output-dir={folder / 'data'}"]
+    arguments = [f"--data-dir={source}", "--to=actcd", f"--output-dir={folder / 'new/data'}"]
 
     def start(left: Path) -> Found:
-        return found(left / "data") if (left / "data").exists() else EMPTY
+        return found(left / "new/data") if (left / "new/data").exists() else EMPTY
 
     return Case(folder, lambda: run(MIGRATE, arguments), start, EMPTY, OLD)
 
