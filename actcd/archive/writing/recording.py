@@ -8,6 +8,7 @@ from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from actcd.allocator import avoid_immortal_strings, return_free_memory, share_one_heap
 from actcd.archive.format.encryption import Recipients
 from actcd.archive.format.layout import codecs
 from actcd.archive.writing.jobs.host import ThreadHost
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 _JOIN_S: Final = 5.0
 """Longest wait for jobs that are in the middle of a request when the recording has ended."""
 _REPORT_S: Final = 5.0
+TRIM_S: Final = 10.0
+"""Interval between two returns of the memory that merges and bases have freed."""
 
 
 def read_clocks() -> Now:
@@ -38,7 +41,7 @@ def read_clocks() -> Now:
 
 
 class Recording:
-    """Writes the history of *source* to *objects*."""
+    """Writes the history of *source* to *objects*, and manages the memory of its process."""
 
     def __init__(
         self,
@@ -49,6 +52,9 @@ class Recording:
         clocks: Callable[[], Now] = read_clocks,
     ) -> None:
         """Prepare it. Raises ArchiveError if a package is missing, or a public key is invalid."""
+        share_one_heap()
+        avoid_immortal_strings()
+        self._trimmed_s = time.monotonic()
         codecs()
         recipients = Recipients(options.encrypt_to) if options.encrypt_to else None
         self.url = objects.url
@@ -77,12 +83,18 @@ class Recording:
         """
         self._host.start(self._writer)
         try:
-            error = wait_interruptibly(self._ended.result, TimeoutError)
+            error = wait_interruptibly(self._trim_and_wait, TimeoutError)
         finally:
             self._source.close()
             self._host.close(_JOIN_S)
         if error is not None:
             raise error
+
+    def _trim_and_wait(self, timeout: float) -> BaseException | None:
+        if time.monotonic() - self._trimmed_s >= TRIM_S:
+            return_free_memory()
+            self._trimmed_s = time.monotonic()
+        return self._ended.result(timeout)
 
     def _end(self, error: BaseException | None) -> None:
         with suppress(InvalidStateError):  # only the first reason counts

@@ -9,7 +9,6 @@ This concerns the whole process, so a member inside another program has no such 
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import mmap
 import sys
@@ -21,6 +20,7 @@ from actcd.actors.messages.common import Reply
 from actcd.actors.messages.metrics import Collect, Collected, Gather, RegisterCollector
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
+from actcd.allocator import return_free_memory
 from actcd.core.metrics import Sample
 from actcd.override import override
 
@@ -105,7 +105,6 @@ class MemoryActor(NodeActor[_CheckDue | Reply | Collect]):
         self._clock = clock
         self._logger = logger
         self._measure = measure
-        self._malloc_trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
         self._thresholds_before = gc.get_threshold()
         self._sizes_bytes = deque([measure()], maxlen=LASTING_CHECKS)
         self._compared_bytes = self._sizes_bytes[0]
@@ -153,9 +152,8 @@ class MemoryActor(NodeActor[_CheckDue | Reply | Collect]):
             self._trim()
 
     def _trim(self) -> int:
-        """Return free memory to the system, which glibc does only on request.  Return the size that lasts."""
-        if self._malloc_trim is not None:
-            self._malloc_trim(ctypes.c_size_t(0))  # without the GIL
+        """Return free memory to the system.  Return the size that lasts."""
+        return_free_memory()
         self._sizes_bytes[-1] = self._measure()
         return min(self._sizes_bytes)
 
