@@ -161,7 +161,9 @@ class Segment:
 
     def stored_rows(self) -> Iterator[tuple[Block, bytes]]:
         """Yield the blocks of rows as they are stored."""
-        return ((block, self._stored(block, _READ_AHEAD_BYTES)) for block in self._row_blocks)
+        for block in self._row_blocks:
+            yield block, self._stored(block, _READ_AHEAD_BYTES)
+        self._ahead = 0, b""  # a writer keeps hundreds of segments open after their merge
 
     def digests(self, first_revision: int, last_revision: int) -> dict[int, int]:
         """Return the digests that the segment has of these revisions. Segments of the first release get them here."""

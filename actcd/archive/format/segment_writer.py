@@ -29,6 +29,8 @@ KEYS_BLOCK_SIZE_BYTES = 64 << 10
 """Size of the keys in a block of the index. One is read for each lookup."""
 _INDEXED_BLOCKS = 64
 """An index follows after this many blocks of rows, so that the writer keeps the keys of no more than these."""
+INDEXED_KEYS = 200_000
+"""It follows earlier after this many keys, which take 200 bytes each, however small their rows are."""
 _DIGESTS_PER_BLOCK = 1 << 15
 
 
@@ -243,7 +245,7 @@ class SegmentWriter:
         self._row_count += len(rows)
         self._rows = []
         self._rows_size_bytes = 0
-        if len(self._row_blocks) % _INDEXED_BLOCKS == 0:
+        if len(self._row_blocks) % _INDEXED_BLOCKS == 0 or len(self._places) >= INDEXED_KEYS:
             self._end_keys()
 
     def _index(self, rows: Sequence[Row], number: int) -> None:

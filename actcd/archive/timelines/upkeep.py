@@ -21,6 +21,8 @@ MINUTE_MS: Final = 60_000
 HOUR_MS: Final = 60 * MINUTE_MS
 MERGED_SIZE_BYTES_MAX: Final = 64 << 20
 """Segments are not merged beyond this size, so that a merge takes seconds."""
+MERGED_REVISIONS_MAX: Final = 200_000
+"""Limits the memory of a merge and its check, which need some hundred bytes for each revision, however small it is."""
 GROWTH_BYTES_MIN: Final = 64 << 20
 """A new base is made when the changes since the last one have its size plus this. So a restore reads little more than
 twice the size of the store."""
@@ -42,6 +44,7 @@ def merges(timeline: Timeline, now_ms: int) -> list[list[Entry]]:
             if group and not (
                 entry.first_revision == group[-1].last_revision + 1
                 and entry.time_ms // span_ms == group[-1].time_ms // span_ms
+                and entry.last_revision - group[0].first_revision < MERGED_REVISIONS_MAX
                 and sum(each.size_bytes for each in group) + entry.size_bytes <= MERGED_SIZE_BYTES_MAX
             ):
                 found.append(group)

@@ -156,14 +156,14 @@ class Borrowed:
         with self._lock:
             self._streams = {stream, *(each for each in self._streams if each.is_open)}
         if self.is_closed:
-            stream.close()
+            self.close()
         return stream
 
     def close(self) -> None:
         """End all streams, also later ones."""
         with self._lock:
             self.is_closed = True
-            streams = list(self._streams)
+            streams, self._streams = self._streams, set()  # a reference cycle would keep their unread responses
         for stream in streams:
             stream.close()
 

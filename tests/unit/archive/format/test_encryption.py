@@ -1,6 +1,8 @@
 """Encrypted segments: what they hide, what a writer can do without a key, and files of keys as people save them."""
 
 import io
+import random
+import tracemalloc
 
 import pyrage
 import pytest
@@ -92,3 +94,16 @@ def test_wrong_keys_are_named_but_secrets_are_not_repeated(key_file, tmp_path):
         with pytest.raises(ArchiveError, match=text) as raised:
             read()
         assert str(KEY) not in str(raised.value)
+
+
+def test_a_segment_keeps_no_rows_in_memory_after_its_merge():
+    out = io.BytesIO()
+    writer = SegmentWriter(out.write, compact_revision=0, recipients=Recipients([PUBLIC]))
+    writer.add(2, 0, False, KeyValue(key=b"k", value=random.Random(0).randbytes(200_000)).SerializeToString())
+    writer.finish()
+    segment = opened(out.getvalue())
+    tracemalloc.start()
+    merge([segment], len)
+    kept_bytes, _ = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert kept_bytes < 100_000

@@ -2,12 +2,14 @@
 
 import io
 import random
+import tracemalloc
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from actcd.archive.errors import DamagedSegment
+from actcd.archive.format import segment_writer
 from actcd.archive.format.layout import Checkpoint, ClockJump, LateChanges, Lease, Row
 from actcd.archive.format.segment import Segment
 from actcd.archive.format.segment_writer import SegmentWriter
@@ -51,6 +53,20 @@ def test_all_rows_of_a_key_or_prefix_are_found(changes, block_size_bytes):
     for key in (b"", b"a", b"a/", b"a/b", b"b", b"c", b"\xff"):
         assert list(segment.rows_of(key)) == [row for row in rows if row.key == key]
         assert list(segment.rows_with_prefix(key)) == [row for row in rows if row.key.startswith(key)]
+
+
+def test_the_index_of_many_small_keys_is_written_in_parts(monkeypatch):
+    rows = [put(revision, b"%05d" % (revision % 1000)) for revision in range(2, 1100)]
+    written(rows[:1])  # imports the compressor
+    peaks = []
+    for key_count in (2000, 100):
+        monkeypatch.setattr(segment_writer, "INDEXED_KEYS", key_count)
+        tracemalloc.start()
+        data = written(rows, block_size_bytes=2000)
+        peaks.append(tracemalloc.get_traced_memory()[1])
+        tracemalloc.stop()
+        assert [row.revision for row in segment_in(data).rows_of(b"00077")] == [77, 1077]
+    assert peaks[1] < 0.8 * peaks[0]
 
 
 def test_other_contents_are_read_back():

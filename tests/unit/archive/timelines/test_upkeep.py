@@ -16,6 +16,7 @@ from actcd.archive.timelines.identity import Refused, ensure_archive, read_ident
 from actcd.archive.timelines.upkeep import (
     GROWTH_BYTES_MIN,
     HOUR_MS,
+    MERGED_REVISIONS_MAX,
     MERGED_SIZE_BYTES_MAX,
     MINUTE_MS,
     base_reason,
@@ -52,6 +53,12 @@ def test_segments_of_a_past_minute_become_one():
 def test_large_segments_and_gaps_are_not_merged():
     entries = [changes(1, 2, size_bytes=MERGED_SIZE_BYTES_MAX), changes(3, 3), changes(4, 4), changes(6, 6)]
     assert merges(Timeline(1, entries), HOUR_MS) == [entries[1:3]]
+
+
+def test_small_segments_are_merged_only_up_to_a_number_of_revisions():
+    half = MERGED_REVISIONS_MAX // 2
+    entries = [changes(number * half + 1, (number + 1) * half) for number in range(5)]
+    assert merges(Timeline(1, entries), HOUR_MS) == [entries[0:2], entries[2:4]]
 
 
 @given(st.lists(st.tuples(st.integers(1, 3), st.integers(0, 90_000), st.integers(1, 1 << 26)), max_size=40))

@@ -1,13 +1,14 @@
 """The recording process beside a member: what happens when the member's extension ends."""
 
 import threading
+import weakref
 from multiprocessing import Pipe
 
 import pytest
 
 from actcd.archive.writing.child_process import MemberSource
 from actcd.archive.writing.messages import Answer
-from actcd.archive.writing.source import cluster_and_revision, watch
+from actcd.archive.writing.source import Borrowed, cluster_and_revision, watch
 from actcd.client.errors import Unavailable
 
 WAIT_S = 20.0
@@ -38,3 +39,14 @@ def test_responses_that_were_sent_before_the_end_are_processed_first():
     with pytest.raises(Unavailable, match="has ended"):
         cluster_and_revision(source)
     line.close()
+
+
+def test_the_streams_of_an_ended_session_are_freed_without_a_garbage_collection():
+    extension, line = Pipe()
+    with extension, line:
+        source = Borrowed(MemberSource(line))
+        stream = weakref.ref(watch(source, 1))
+        source.close()
+        assert stream() is None
+        late = weakref.ref(watch(source, 1))
+        assert late() is None
