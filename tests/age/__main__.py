@@ -52,7 +52,11 @@ def age(stack, options):
         time.sleep(REST_S)
         for name in NAMES:
             rounds[name].append(growth.measure(seats[name], probes[name]("census")))
-        print(f"round {number + 1}:", *(f"{rounds[name][-1]['memory in MiB']:.0f} MiB" for name in NAMES), flush=True)
+        sizes = (
+            "{memory in MiB:.0f} + {archive writer's memory in MiB:.0f} MiB".format_map(rounds[name][-1])
+            for name in NAMES
+        )
+        print(f"round {number + 1}, member + writer:", ", ".join(sizes), flush=True)
     churns[0].log_in()
     terms = Counter(terms=int(churns[0].target.post("maintenance/status")["raftTerm"]))
     return rounds, sum((churn.counts for churn in churns), terms)
@@ -66,7 +70,7 @@ def main():
     with ExitStack() as stack:
         rounds, counts = age(stack, parser.parse_args())
     grown = set()
-    for member, figures in rounds.items():
+    for member, figures in (rounds | {"*": growth.of_cluster(rounds.values())}).items():
         for name, levels in growth.levels(figures).items():
             if is_growing := growth.grows(name, *levels):
                 grown.add(name)
@@ -77,7 +81,7 @@ def main():
         sys.exit(f"too many calls have failed: {passed}")
     if grown:
         sys.exit(f"after {passed}, these grow: {'; '.join(sorted(grown))}")
-    print(f"nothing grows after {passed}")
+    print(f"no figure rises steadily beyond its noise after {passed}")
 
 
 if __name__ == "__main__":

@@ -8,12 +8,14 @@ from statistics import median
 MIB = 1 << 20
 NOISE = {
     "objects": 1000,
-    "allocated blocks": 40_000,
+    "allocated blocks": 20_000,
     "garbage of full collections": 5000,
     "memory in MiB": 20,
+    "memory without LevelDB's table in MiB": 8,
     "descriptors": 50,
     "threads": 4,
     "archive writer's memory in MiB": 100,
+    "largest archive writer's memory in MiB": 24,
     "archive writer's descriptors": 50,
     "archive writer's threads": 12,
     "files": 10,
@@ -38,6 +40,12 @@ def measure(seat, census):
                 figures[f"{whose}memory in MiB"] += int(status["RssAnon"].split()[0]) / 1024
                 figures[f"{whose}threads"] += int(status["Threads"])
                 figures[f"{whose}descriptors"] += len(list((process / "fd").iterdir()))
+    # The table in memory fills and empties over minutes, and has twice the size of its log.
+    logs_mib = 0
+    for log in Path(seat.data_dir).glob("member/db/*.log"):
+        with suppress(FileNotFoundError):
+            logs_mib += log.stat().st_size / MIB
+    figures["memory without LevelDB's table in MiB"] = figures["memory in MiB"] - 2 * logs_mib
     for folder, _, names in os.walk(seat.data_dir):
         for name in names:
             with suppress(FileNotFoundError):
@@ -45,8 +53,14 @@ def measure(seat, census):
                 figures["files"] += 1
                 figures["size of files in MiB"] += size_mib
                 figures["size of LevelDB's bookkeeping in MiB"] += size_mib * name.startswith(("MANIFEST", "LOG"))
-    del figures["objects"]
+    del figures["objects"], figures["largest archive writer's memory in MiB"]
     return figures
+
+
+def of_cluster(members):
+    """Return the cluster's figures for each round of the *members*. They stay level when another writer takes over."""
+    name = "archive writer's memory in MiB"
+    return [{f"largest {name}": max(each[name] for each in figures)} for figures in zip(*members, strict=True)]
 
 
 def levels(rounds):
