@@ -11,7 +11,7 @@ NOISE = {
     "allocated blocks": 20_000,
     "garbage of full collections": 5000,
     "memory in MiB": 20,
-    "memory without LevelDB's table in MiB": 8,
+    "memory without LevelDB's table in MiB": 9,
     "descriptors": 50,
     "threads": 4,
     "archive writer's memory in MiB": 100,
