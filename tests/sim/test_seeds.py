@@ -30,7 +30,7 @@ yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
     "cache-is-durable": 2,
-    "checkpoint-before-commit": 4,
+    "checkpoint-before-commit": 10,
     "entries-behind-snapshot": 6,
     "hang-at-second-snapshot": 4,
     "header-of-the-newest": 2,

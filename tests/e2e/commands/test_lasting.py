@@ -96,7 +96,7 @@ def test_the_revision_of_a_lock_is_that_of_its_acquisition(start, client):
 
 @pytest.mark.extended
 def test_a_waiter_queues_again_after_an_outage_but_not_after_a_revocation(start, member, client):
-    client.put("job/holder", "")
+    client.put("job/holder", "", ttl=600)
     command = start("lock", "job", "--ttl=8", "echo", "served")
     wait_for_watchers(command, member, 1)
     before = {item.lease for item in client.range(prefix="job/")}
