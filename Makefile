@@ -10,7 +10,7 @@ COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 
 # Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
 REMOVE_OLD = find $(addprefix actcd/,actors/ services/ wal/) -name '*.so' -delete
-# They also had all folders of actcd/ at the top level, where their bytecode keeps git from removing them.
+# Earlier versions also had all folders of actcd/ at the top level, where their bytecode keeps git from removing them.
 LEFT_OVER = $(dir $(wildcard $(addsuffix /__pycache__,archive cli client core daemon extensions files net proxy storage testing)))
 REMOVE_LEFT_OVER = $(if $(LEFT_OVER),find $(LEFT_OVER) \( -name '*.pyc' -o -name 'hot_path-*.so' -o -type d -empty \) -delete)
 

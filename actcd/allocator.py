@@ -12,7 +12,7 @@ _M_ARENA_MAX: Final = -8
 
 
 def return_free_memory() -> None:
-    """Return free pages to the system, which glibc does only on request.  The GIL is released meanwhile."""
+    """Return the free pages of glibc's heaps to the system.  Other threads can run during the call."""
     if _IS_GLIBC:
         _LIBRARY.malloc_trim(ctypes.c_size_t(0))
 

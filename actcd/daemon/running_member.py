@@ -7,9 +7,7 @@ from typing import TYPE_CHECKING
 
 from actcd.actors.messages.serve import StartServing
 from actcd.core.types import MemberId
-from actcd.daemon.listeners.engines import (
-    client_places,
-)
+from actcd.daemon.listeners.engines import client_places
 from actcd.daemon.reload import ReloadNow
 from actcd.daemon.shutdown import stop_serving
 from actcd.services.http.access_control import ListenerRole

@@ -1,4 +1,4 @@
-"""Replaces the store by a snapshot from the leader, and tells the observers of the new state."""
+"""Installs a snapshot from the leader: replaces the store, then sends the new state to ApplyActor's subscribers."""
 
 from __future__ import annotations
 

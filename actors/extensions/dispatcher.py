@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
 
 CHECKS_SLICE_S: Final = 0.005
-"""After checking writes for this long, an extension takes the messages that have arrived meanwhile."""
+"""Time for which an extension's guards check writes before it reads its mailbox again."""
 
 
 class ExtensionDispatcher(Dispatcher):

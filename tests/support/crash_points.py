@@ -1,10 +1,11 @@
 """The files that remain if a program is killed, or the machine loses power, at any moment.
 
 The program runs once, in this process. Before each of its writes, syncs and changes of names, its folder is copied in
-the state that a start would find: all written data after a kill; after a power failure only synced data, or that and
-half of what was appended later, or that without the files that were deleted later. LevelDB's own syncs are not
-observed. All its files count as synced except its log, for which it guarantees nothing. The folder of records beside
-them has only what was synced.
+each state that a start could find. A kill leaves all written data. A power failure leaves the synced data: alone, with
+half of the later appends, or with the later deletions of files.
+
+LevelDB's own syncs are not observed. All its files count as synced except its log, for which it guarantees nothing.
+The folder of records beside them has only what was synced.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """The states in which a power loss can leave a folder, built from the system calls of a real process.
 
 strace records the calls. A file keeps its synced contents, and any prefix of its later changes, the last of which may
-be torn. A folder keeps its synced entries, and any subset of the later changes to them. Tests open
-random ones of these images, or all extreme ones.
+be torn. A folder keeps its synced entries, and any subset of the later changes to them.
+
+An *image* is one such state. An extreme image keeps none of the unsynced changes, or all changes of one kind.
 """
 
 import os

@@ -30,7 +30,7 @@ KEYS_BLOCK_SIZE_BYTES = 64 << 10
 _INDEXED_BLOCKS = 64
 """An index follows after this many blocks of rows, so that the writer keeps the keys of no more than these."""
 INDEXED_KEYS = 200_000
-"""It follows earlier after this many keys, which take 200 bytes each, however small their rows are."""
+"""Number of keys after which an index is written early. Each key takes 200 bytes of memory until then."""
 _DIGESTS_PER_BLOCK = 1 << 15
 
 

@@ -77,7 +77,7 @@ def users(seed, tmp_path_factory):
 
 
 def denied_users(users, service, method, request, prepare=lambda: None):
-    """Send *request* as each user. Those who are not denied must succeed."""
+    """Send *request* as each user, and return the users who are denied. Any other error fails the test."""
     ends = {}
     for user in sorted(RIGHTS):
         prepare()

@@ -1,4 +1,4 @@
-"""Encrypted segments: what they hide, what a writer can do without a key, and files of keys as people save them."""
+"""Encrypted segments: their secrecy, merges without the private key, and the reading of key files."""
 
 import io
 import random
