@@ -37,6 +37,8 @@ PIECE_BYTES: Final = 256 * 1024
 BATCH_BYTES: Final = 2 << 20
 """The worker builds this much at a time. Each batch takes several turns of the loop, and a busy leader's turns are
 long: with single pieces, the transfer would be slower than the clients' writes."""
+BATCH_S: Final = 0.25
+"""A batch also ends after this time, because the peer gives up a transfer that is silent for its read timeout."""
 
 SNAPSHOT_RETRY_S: Final = 1.0
 """Delay before a failed snapshot is sent again, because creating one is expensive."""
@@ -114,7 +116,7 @@ class OutgoingSnapshots:
 
             async def pieces() -> AsyncIterator[bytes]:
                 yield start
-                while batch := await self._run_in_worker(partial(_read_batch, export)):
+                while batch := await self._run_in_worker(partial(read_batch, export, self._clock.monotonic_s)):
                     for piece in batch:
                         yield piece
 
@@ -155,12 +157,14 @@ class OutgoingSnapshots:
         return outcome
 
 
-def _read_batch(export: Export) -> list[bytes]:
+def read_batch(export: Export, now_s: Callable[[], float]) -> list[bytes]:
     """Return the next pieces; none at the end. Raises OSError."""
-    batch, size_bytes = [], 0
-    while size_bytes < BATCH_BYTES and (piece := export.read(PIECE_BYTES)):
+    batch, size_bytes, until_s = [], 0, now_s() + BATCH_S
+    while piece := export.read(PIECE_BYTES):
         batch.append(piece)
         size_bytes += len(piece)
+        if size_bytes >= BATCH_BYTES or now_s() >= until_s:
+            break
     return batch
 
 
