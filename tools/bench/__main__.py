@@ -10,6 +10,7 @@ from tests.e2e.harness import Program
 from tools.bench import (
     archive,
     cloud,
+    connections,
     floods,
     gateway,
     go_client,
@@ -58,6 +59,7 @@ def main() -> None:
         *go_client.rows(),
         *overload.rows(),
         gateway.row(),
+        connections.row(),
         watch_through_proxy(),
         upkeep.row(),
         python_clients(),
