@@ -19,7 +19,8 @@ OWN_HOP: Final = (":", "grpc-")
 
 LEGAL_NAME: Final = re.compile(r"[a-z0-9._-]+")
 NAMES: Final = frozenset({"user-agent", "te", "content-type", "content-length", "host", "connection"})
-IDENTITY: Final = ("token", "authorization", "hasleader")
+TOKENS: Final = ("token", "authorization")
+IDENTITY: Final = (*TOKENS, "hasleader")
 """Headers that identify the user, or request an error without a leader.  Shared streams forward only these."""
 
 

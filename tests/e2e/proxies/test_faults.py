@@ -1,12 +1,13 @@
 """The proxies with unhealthy members and slow clients."""
 
 import signal
+import time
 
 import grpc
 import pytest
 
 from actcd.proto import rpc_pb2
-from tests.e2e.auth_client import CHEAP
+from tests.e2e.auth_client import CHEAP, AuthClient
 from tests.e2e.client import CHANNEL_OPTIONS, connect, stubs
 from tests.e2e.cluster import cluster_of
 from tests.e2e.grpc_proxies import actcd_proxy, proxy_of, proxying
@@ -124,3 +125,34 @@ def test_a_stopping_proxy_ends_its_watches_instead_of_waiting_for_them(tmp_path,
         proxy.process.send_signal(signal.SIGTERM)
         wait_for(lambda: watch.error is not None, 20, "the watch ends")
         assert (watch.error.code(), watch.error.details()) == (grpc.StatusCode.UNAVAILABLE, "the proxy is stopping")
+
+
+@pytest.mark.extended
+def test_a_watch_with_a_token_stays_during_a_pause_and_leaves_a_member_that_is_cut_off(tmp_path):
+    """A move would end the watch if its token had expired."""
+    with (
+        cluster_of(3, tmp_path, {"election-timeout": 2000, "bcrypt-cost": 4}) as cluster,
+        proxying(actcd_proxy(), tmp_path / "proxy", followers := cluster.followers()) as proxy,
+        connect(proxy.endpoint) as client,
+        connect(cluster.leaders()[0].endpoint) as writer,
+    ):
+        by_id, auth = {each.id: each for each in followers}, AuthClient(proxy, writer)
+        auth.set_up()
+        with watching(client, created(b"k/1"), metadata=auth.metadata("user")) as watch:
+
+            def sender_of(value):
+                put(writer, b"k/1", value, auth.metadata("user"))
+                wait_for(lambda: value in watch.values, 40, "the event arrives")
+                return by_id[watch.answers[-1].header.member_id]
+
+            wait_for(lambda: watch.answers, 20, "the watcher is created")
+            victim = sender_of(b"first")
+            victim.process.send_signal(signal.SIGSTOP)
+            try:
+                wait_for(lambda: "avoiding an unhealthy" in proxy.log_path.read_text(), 20, "the proxy notices")
+                time.sleep(1)  # time for a move
+            finally:
+                victim.process.send_signal(signal.SIGCONT)
+            assert sender_of(b"paused") is victim
+            cluster.isolate(victim)
+            assert sender_of(b"cut off") is not victim

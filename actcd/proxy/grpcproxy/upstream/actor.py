@@ -43,6 +43,7 @@ from actcd.proxy.grpcproxy.messages import (
     StreamOpened,
     UpstreamMessage,
 )
+from actcd.proxy.grpcproxy.metadata import TOKENS
 from actcd.proxy.grpcproxy.methods import MEMBER_LIST, RANGE, REPEATABLE, RESUMABLE, WATCH
 from actcd.proxy.grpcproxy.upstream.link import DEADLINE_EXCEEDED, LEFT, Link, outcome_of
 from actcd.proxy.grpcproxy.upstream.picker import RoundRobinPicker
@@ -78,6 +79,9 @@ CHECK_S: Final = 0.5
 CHECK_TIMEOUT_S: Final = 1.5
 """Pause between the health checks of a member, and their timeout.  A lease of 5 s outlasts both."""
 CHECK: Final = RangeRequest(key=b"health", count_only=True).SerializeToString()
+
+STAY_S: Final = 10.0
+"""How long watches with a token stay at an unhealthy member, so that they outlast its pauses."""
 
 
 class EndpointState:
@@ -218,6 +222,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
             pause_s, is_logged = RECONNECT_S, False
             member.link = Link(channel)
             self._run(self._check_health(endpoint, member.link))
+            self._run(self._limit_stay(endpoint, member.link))
             self._rotation.ready(endpoint, yes=True)
             self._logger.info("connected to an endpoint", endpoint=endpoint)
             try:
@@ -248,6 +253,19 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                         is_logged = True
                         self._logger.warning("avoiding an unhealthy endpoint", endpoint=endpoint, error=outcome.message)
             await asyncio.sleep(CHECK_S)
+
+    async def _limit_stay(self, endpoint: str, link: Link) -> None:
+        """Move the staying watches of *link*, also of a replaced one, once its member has been avoided for STAY_S."""
+        avoided_s = 0.0
+        while link.channel.is_usable or link.channel.http2.calls:
+            await asyncio.sleep(CHECK_S)
+            if not self._rotation.avoids(endpoint):
+                avoided_s = 0.0
+            elif not link.is_receiving:  # on a slow link, large responses delay the health checks
+                avoided_s += CHECK_S
+                if avoided_s >= STAY_S:
+                    link.staying.clear()
+                    link.leave({WATCH})
 
     def _link_to(self, endpoint: str) -> Link:
         link = self._members[endpoint].link
@@ -390,6 +408,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
         except WireError as error:
             return Status(Code.UNAVAILABLE, str(error))
         until_s = None if opening.timeout_s is None else now() + opening.timeout_s
+        stays = opening.method == WATCH and any(name in TOKENS for name, _ in opening.metadata)
         try:
             streaming.begun = (channel, call)
             for body in streaming.queue:
@@ -403,6 +422,8 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 message = await channel.receive(call, until_s)
                 if message is None:
                     break
+                if stays:
+                    link.staying.add(call)
                 if self._streams.get(key) is streaming:
                     opening.tell.tell(MessageReceived(opening.number, message))
             outcome = outcome_of(call)

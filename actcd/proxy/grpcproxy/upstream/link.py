@@ -32,7 +32,14 @@ class Link:
         self.channel: Final = channel
         self._methods: dict[Call, str] = {}
         """The calls that `leave` may end."""
+        self.staying: Final[set[Call]] = set()
+        """Running watches with a token, which `leave` spares: if it has expired, no other member accepts them."""
         self._version: str | None = None
+
+    @property
+    def is_receiving(self) -> bool:
+        """Whether a message has partly arrived."""
+        return any(call.is_partial for call in self.channel.http2.calls.values())
 
     async def start(self, method: str, body: bytes | None, metadata: Metadata, *, may_leave: bool) -> Call:
         """Begin a call, or a stream if there is no *body*.  `end` must follow.  Raises WireError."""
@@ -44,6 +51,7 @@ class Link:
     async def end(self, call: Call, *, is_answered: bool = False) -> None:
         """Forget *call*, and cancel it unless it is answered."""
         self._methods.pop(call, None)
+        self.staying.discard(call)
         if not is_answered:
             await self.channel.cancel(call)
 
@@ -53,7 +61,7 @@ class Link:
         Calls that are receiving a message stay: on a slow link, that message may be what delays the health check.
         """
         for call, method in list(self._methods.items()):
-            if method in methods and not call.is_partial:
+            if method in methods and not call.is_partial and call not in self.staying:
                 self.channel.apply(partial(self.channel.http2.cancel, call))
 
     async def ask(

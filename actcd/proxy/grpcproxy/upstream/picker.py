@@ -52,6 +52,10 @@ class RoundRobinPicker:
         since_s = self._healthy_s.get(endpoint, -math.inf)
         return any(self._healthy_s[other] >= since_s + LAG_S_MAX for other in self._healthy)
 
+    def avoids(self, endpoint: str) -> bool:
+        """Whether *endpoint* is not healthy, while another one is."""
+        return self.has_healthy and endpoint not in self._healthy
+
     @property
     def has_healthy(self) -> bool:
         return bool(self._healthy)

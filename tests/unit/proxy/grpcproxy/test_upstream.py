@@ -60,6 +60,7 @@ class Channel:
     """A channel that is always connected, and never begins a call."""
 
     endpoint = Endpoint("localhost", 1, tls=False)
+    is_usable = True
 
     def __init__(self, endpoint: str, channels: Channels) -> None:
         self._endpoint = endpoint
