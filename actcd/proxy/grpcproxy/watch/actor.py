@@ -83,7 +83,8 @@ class WatchProxyActor(NodeActor[WatchesMessage]):
                 pass  # the client still wants events after its last request
             case Tick():
                 self._now_s = message.now_s
-                for upstream in list(self._groups):
+                interval_s = self._progress_interval_s
+                for upstream in [each for each in self._groups if each.watches.needs_tick(self._now_s, interval_s)]:
                     self._connect(upstream)
                     self._flush(upstream)
             case Collect():
@@ -129,13 +130,17 @@ class WatchProxyActor(NodeActor[WatchesMessage]):
                 assert_never(message)
         self._flush(upstream)
 
+    @property
+    def _progress_interval_s(self) -> float:
+        return max(PROGRESS_S, len(self._groups) / PROGRESS_PER_S_MAX)
+
     def _connect(self, upstream: Upstream) -> None:
         if not upstream.is_open and upstream.watches.needs_stream:
             self._groups.open(upstream)
 
     def _flush(self, upstream: Upstream) -> None:
         assert self._front is not None, upstream.clients
-        output = upstream.watches.take_output(self._now_s, max(PROGRESS_S, len(self._groups) / PROGRESS_PER_S_MAX))
+        output = upstream.watches.take_output(self._now_s, self._progress_interval_s)
         if upstream.connected and not upstream.watches.is_connected:
             self._groups.close(upstream)
             self._groups.ended(upstream.number)

@@ -81,13 +81,18 @@ class WatchGroup:
     def watchers_saved(self) -> int:
         return sum(len(each.receivers) - 1 for each in self._broadcasts.confirmed.values())
 
+    def needs_tick(self, now_s: float, progress_interval_s: float) -> bool:
+        """Whether time alone may have caused work.  This is cheap, because each token has its own group."""
+        return not self._has_response or self._progress.is_due(now_s, progress_interval_s)
+
     def take_output(self, now_s: float, progress_interval_s: float) -> Output:
         """Return the pending work.  Regular progress requests advance quiet watchers past compactions."""
         if not self._has_response and now_s > self._first_request_s + FIRST_RESPONSE_S_MAX:
             self._disconnect()
             self._start_over("the member does not answer")
         if self.is_connected:
-            if self._broadcasts.confirmed and self._progress.begin(now_s, progress_interval_s):
+            if self._broadcasts.confirmed and self._progress.is_due(now_s, progress_interval_s):
+                self._progress.begin(now_s)
                 self._broadcasts.request_progress()
             if requests := self._broadcasts.take_requests(self._header.revision):
                 self._first_request_s = min(self._first_request_s, now_s)

@@ -22,16 +22,16 @@ class ProgressRounds:
         self._sent_s = 0.0
         self._is_in_flight = False
 
-    def begin(self, now_s: float, interval_s: float) -> bool:
-        """Return whether to send a request now.  Without waiting clients, one is due every *interval_s*."""
+    def is_due(self, now_s: float, interval_s: float) -> bool:
+        """Whether to send a request now.  Without waiting clients, one is due every *interval_s*."""
         if self.waiting or self._asking:
             interval_s = RETRY_S if self._is_in_flight else 0.0
-        if now_s < self._sent_s + interval_s:
-            return False
+        return now_s >= self._sent_s + interval_s
+
+    def begin(self, now_s: float) -> None:
         self._sent_s, self._is_in_flight = now_s, True
         self._asking |= self.waiting
         self.waiting.clear()
-        return True
 
     def end(self) -> set[int]:
         """Return the clients that a response is for."""

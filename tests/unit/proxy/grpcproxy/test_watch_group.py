@@ -138,6 +138,15 @@ def test_clients_must_resume_if_the_next_member_never_answers_their_token():
     assert [(number, status.code) for number, status in play.ends] == [(0, Code.UNAVAILABLE)]
 
 
+def test_an_idle_group_needs_ticks_only_for_its_progress_and_for_a_new_stream():
+    play = Play()
+    play.watch(0)
+    play.confirm_all()
+    assert [play.group.needs_tick(now_s, 1.0) for now_s in (0.5, 1.0)] == [False, True]
+    play.group.lost(Status(Code.UNAVAILABLE))
+    assert play.group.needs_tick(0.5, 1.0)
+
+
 def test_only_clients_that_allow_it_get_large_responses_in_fragments():
     play = Play()
     play.watch(0, fragment=True)
