@@ -26,6 +26,7 @@ class Holder(Tenure):
     """Holds a lock, or leads an election: both have the same keys."""
 
     _has_waited = False
+    _resumed: Lease | None = None
 
     def acquire(self, value: bytes) -> int:
         """Wait for the tenure, and return the store's revision at its start.
@@ -65,14 +66,29 @@ class Holder(Tenure):
                 except LeaseNotFound:
                     lease.abandon()
 
+    def resume_renewals(self) -> None:
+        """Keep renewing the lost lease if it still exists.  Elections and pauses of the cluster extend leases."""
+        lease = self._resumed = self._connections.lease(0, self.resume_renewals, self.lease.id)
+        with suppress(EtcdError):
+            Retries(self._connections.calls, f"the renewal of {self.key}").persist(lease.start)
+
+    @property
+    def may_have_expired(self) -> bool:
+        """Whether the lease is lost, and no later renewal shows that it has lasted."""
+        return self._latest_lease().lost
+
     def release(self) -> None:
         """Revoke the lease.  Keep trying until it expires, because the process leaves no thread behind to do so."""
-        lease, left_s = self.lease, self.lease.remaining
+        lease = self._latest_lease()
+        left_s = lease.remaining
         lease.abandon()
         for timeout_s in (ATTEMPT_S, max(left_s, ATTEMPT_S)):
             with suppress(EtcdError):
-                revoke(self._connections, lease.id, timeout_s)
+                revoke(self._connections, self.lease.id, timeout_s)
                 return
+
+    def _latest_lease(self) -> Lease:
+        return self._resumed or self.lease
 
     def _wait(self, connections: Connections, lease: Lease, revision: int, is_wanted: Callable[[], bool]) -> int:
         self._has_waited = True

@@ -31,6 +31,8 @@ if TYPE_CHECKING:
 
 _UNPRINTED_MAX: Final = 1000
 """Renewals that wait while standard output is blocked.  Further ones are made, but not printed."""
+_OVERDUE_S_MAX: Final = 5.0
+"""Seconds for the renewal of a lease that may have expired.  Elections and pauses of the cluster extend leases."""
 
 _LEASE: Final = (Word("LEASE_ID", "The lease, in hexadecimal"),)
 _KEYS = switch("keys", "Print the attached keys, too")
@@ -87,7 +89,7 @@ def _keep_alive(given: Invocation) -> None:
 
 
 def _print_renewals(given: Invocation, lease_id: int, options: PrintOptions) -> None:
-    """Renew the lease until it is lost."""
+    """Renew the lease until a member reports its end.  Raises CallError if it is overdue and cannot be renewed."""
     from actcd.cli.client.lasting import LastingClient, lasting_settings  # the other commands start without it
 
     renewals: SimpleQueue[LeaseKeepAliveResponse | None] = SimpleQueue()
@@ -101,13 +103,15 @@ def _print_renewals(given: Invocation, lease_id: int, options: PrintOptions) -> 
         client.settings.check_request(LeaseKeepAliveRequest(ID=lease_id))
         connection.connect(connections.calls, client.settings.dial_timeout_s)
         connections.renewer.on_renewed = add
-        lease = connections.lease(0, lambda: renewals.put(None), lease_id)
-        try:
-            lease.start()
-            while (renewed := wait_interruptibly(renewals.get, Empty)) is not None:
-                print_response(client.settings.checked_response(renewed), options)
-        finally:
-            lease.abandon()  # otherwise the end of the client would revoke it
+        while True:
+            lease = connections.lease(0, lambda: renewals.put(None), lease_id)
+            try:
+                lease.start()
+                while (renewed := wait_interruptibly(renewals.get, Empty)) is not None:
+                    print_response(client.settings.checked_response(renewed), options)
+            finally:
+                lease.abandon()  # otherwise the end of the client would revoke it
+            connections = connections.within(_OVERDUE_S_MAX)
 
 
 LEASE = Command(

@@ -106,13 +106,15 @@ def _run(program: Sequence[str], held: _Held, *, stops_on_loss: bool) -> None:
     if not end.is_done or holder.lost:
         if is_stopped:
             process.terminate()  # first, because standard error may block
+        if holder.lost:
+            main.start(holder.resume_renewals)
         reason = "its lease may have expired" if holder.lost else "its key was deleted"
         with suppress(OSError):  # the program must still be awaited
             report(f"Warning: the lock {holder.key} is lost: {reason}, so another program may hold it")
         main.wait_until(lambda: end.is_done)
     if code := end.result():
         raise CommandError(f"exit status {code}" if code > 0 else f"signal: {-code}", max(code, -1))
-    if holder.lost or is_stopped:
+    if holder.may_have_expired or is_stopped:
         raise CommandError(_EXPIRED)
 
 

@@ -85,6 +85,33 @@ def test_a_loss_is_reported_while_the_program_runs(loss, stops, start, member, c
         assert (command.exit_code(), command.lines) == (0 if loss == "deleted" else 1, [key, "done"])
 
 
+@pytest.mark.extended
+def test_a_lock_whose_lease_outlasts_the_warning_is_kept(start, member, client):
+    command, key = holding(start, "--ttl=8")
+    member.kill()
+    command.wait_for(lambda: "is lost" in command.errors, "the warning")
+    member.start()
+    command.wait_for(lambda: member.metric("etcd_debugging_lease_renewed_total") >= 2, "the lease is renewed")
+    assert client.get(key) is not None
+    command.type("\n")
+    assert (command.exit_code(), client.get(key)) == (0, None)
+
+
+@pytest.mark.extended
+def test_keep_alive_renews_an_overdue_lease_and_fails_without_a_member(start, member, client):
+    lease = client.lease(6)
+    command = start("lease", "keep-alive", f"{lease.id:x}")
+    command.wait_for(lambda: command.lines, "the first renewal")
+    command.process.send_signal(signal.SIGSTOP)
+    time.sleep(lease.ttl + 1)
+    seen_count = len(command.lines)
+    command.process.send_signal(signal.SIGCONT)
+    command.wait_for(lambda: len(command.lines) >= seen_count + 3, "further renewals")
+    lease.abandon()
+    member.kill()
+    assert (command.exit_code(), "expired" in command.lines[-1]) == (1, False)
+
+
 def test_the_revision_of_a_lock_is_that_of_its_acquisition(start, client):
     client.put("job/holder", "")
     command = start("lock", "job", "--", "sh", "-c", "echo $ETCD_LOCK_REV")
