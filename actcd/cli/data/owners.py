@@ -31,26 +31,28 @@ def give_to_owner(model: Path, made: Path) -> None:
         return
     try:
         with suppress(FileNotFoundError), ExitStack() as opened:
-            top = None
-            for name in made.absolute().parts:
-                top = _enter(top, name, owner.st_uid)
-                opened.callback(os.close, top)
-            assert top is not None, made
-            _give_tree(top, owner)
+            _give_tree(_enter(made, owner.st_uid, opened), owner)
     except OSError as error:
         sys.stderr.write(
             f"note: in {made}, the files still belong to root, which may not give them away: {error.strerror}\n"
         )
 
 
-def _enter(folder: int | None, name: str, user_id: int) -> int:
-    """Open an entry of *folder*. A link of this user must lead to a place that the user has already."""
-    entry = os.lstat(name, dir_fd=folder)
-    is_link = stat.S_ISLNK(entry.st_mode)
-    descriptor = os.open(name, _READ if is_link else _READ | os.O_NOFOLLOW, dir_fd=folder)
-    if is_link and entry.st_uid == user_id != os.fstat(descriptor).st_uid:
-        os.close(descriptor)
-        raise OSError(errno.EPERM, f"{name} is a link of the user {user_id} to a place of another user")
+def _enter(path: Path, user_id: int, opened: ExitStack) -> int:
+    """Open *path*. After a link of this user, it must reach a place that the user has already."""
+    descriptor, link = None, ""
+    for name in path.absolute().parts:
+        entry = os.lstat(name, dir_fd=descriptor)
+        is_link = stat.S_ISLNK(entry.st_mode)
+        descriptor = os.open(name, _READ if is_link else _READ | os.O_NOFOLLOW, dir_fd=descriptor)
+        opened.callback(os.close, descriptor)
+        if os.fstat(descriptor).st_uid == user_id:
+            link = ""
+        elif is_link and entry.st_uid == user_id:
+            link = name
+    if link:
+        raise OSError(errno.EPERM, f"{link} is a link of the user {user_id} to a place of another user")
+    assert descriptor is not None, path
     return descriptor
 
 

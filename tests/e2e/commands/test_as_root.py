@@ -76,6 +76,17 @@ def restore(saved, *flags):
     assert programs.run(programs.TOOLS["snapshot"], ["restore", str(saved / "snapshot"), *flags]) == 0
 
 
+def test_the_service_gets_data_in_its_own_folder_behind_its_link_to_a_volume_of_root(saved, tmp_path):
+    own, link = tmp_path / "volume/own", tmp_path / "link"
+    own.mkdir(parents=True)
+    link.symlink_to(own.parent)
+    for path in (own, link):
+        os.lchown(path, *SERVICE)
+    restore(saved, f"--data-dir={link}/own/data")
+    assert {path.stat().st_uid for path in own.rglob("*")} == {SERVICE[0]}
+    assert own.parent.stat().st_uid == 0
+
+
 def test_a_volume_keeps_its_own_entries(saved, tmp_path):
     data, wal = tmp_path / "data", tmp_path / "wal"
     data.mkdir()
