@@ -10,13 +10,14 @@ from __future__ import annotations
 
 import ssl
 import threading
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
 from actcd.net.tls.certificates import NOT_ALLOWED, RevocationList, UnreadableList, is_allowed
 from actcd.net.tls.internals import StandardContext
 from actcd.net.tls.leniency import allow_ecdsa_suites
-from actcd.net.tls.pem import Pair
+from actcd.net.tls.pem import CERTIFICATE, Pair, blocks
 from actcd.net.tls.session import SessionContext, TlsSession, allow_short_keys
 
 if TYPE_CHECKING:
@@ -274,6 +275,15 @@ class ReloadingValue(Generic[T]):
             self._log.warning("could not reload TLS files; the previous ones stay in use", reason=str(error))
         else:
             self._log.info("reloaded TLS files")
+            self._warn_of_skipped_authorities()
+
+    def _warn_of_skipped_authorities(self) -> None:
+        with suppress(OSError, ValueError):  # the file has changed again
+            if (path := self._files.trusted_ca) is not None and path.is_file():
+                from actcd.net.tls.chains import unusable_authorities
+
+                for why in unusable_authorities(blocks(path.read_bytes(), CERTIFICATE)):
+                    self._log.warning("a TLS file has a certificate that handshakes reject", path=str(path), reason=why)
 
 
 class _Check:

@@ -1,5 +1,6 @@
 """The expiries are those of the certificates in use, whatever is on the disk."""
 
+import ssl
 import time
 
 import pytest
@@ -69,6 +70,13 @@ def test_new_permissions_make_the_member_try_again(tls, log, tmp_path):
     (tmp_path / "server.key").chmod(0o400)
     expiries(tls)
     assert [call.args for call in log.calls] == [("reloaded TLS files",)]
+
+
+def test_a_reload_warns_of_an_authority_that_it_skips(tls, log, authority):
+    replace(authority.pem, authority.pem.read_bytes() + ssl.DER_cert_to_PEM_cert(b"damaged").encode())
+    tls.clients.context()
+    assert [call.method_name for call in log.calls] == ["info", "warning"]
+    assert log.calls[1].kwargs["reason"].startswith("its certificate number 2 is skipped")
 
 
 def test_errors_name_the_fault_of_a_key(authority, log):
