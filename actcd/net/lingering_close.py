@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import fcntl
+import termios
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.net.tls.certificates import common_name_in
@@ -37,6 +40,16 @@ def common_name(transport: asyncio.BaseTransport) -> str | None:
     """Return the subject CN of the verified client certificate, if one was given."""
     certificate = transport.get_extra_info("peercert")
     return common_name_in(certificate) if certificate else None
+
+
+def is_sending(transport: asyncio.Transport) -> bool:
+    """Whether the kernel has bytes that the client's machine has not acknowledged.  Only Linux reports that."""
+    # A Unix socket would count the bytes that its client has not read.
+    is_tcp = isinstance(transport.get_extra_info("peername"), tuple)
+    if is_tcp and (connected := transport.get_extra_info("socket")) is not None:
+        with suppress(OSError, ValueError):
+            return any(fcntl.ioctl(connected.fileno(), termios.TIOCOUTQ, bytes(4)))
+    return False
 
 
 def lingering_close(transport: asyncio.Transport, deadlines: TimerWheel, now: Callable[[], float]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import socket
 import weakref
 from dataclasses import replace
 
@@ -18,6 +19,7 @@ from actcd.net.http2.stream import STREAM_WINDOW_BYTES
 from actcd.net.http2.writer import TURN_BYTES_MAX
 from actcd.net.lingering_close import LINGER_S
 from actcd.net.rpc import Call, Limits, Status
+from tests.support.linux import needs_linux
 from tests.unit.net.harness import GRPC_HEADERS, Frame, FrameClient, World, data
 
 PREFACE = frames.PREFACE
@@ -794,6 +796,21 @@ def test_a_drain_waits_for_calls_but_only_briefly_for_the_answer_to_its_ping(pat
     client.world.loop.turn()
     assert client.received()[-1].payload == uint32(1) + uint32(0)
     assert client.transport.sent_eof == (path == "Echo")
+
+
+@needs_linux
+@pytest.mark.parametrize("is_slow", [False, True])
+def test_a_drain_waits_for_its_ping_while_the_kernel_is_sending(is_slow) -> None:
+    client = FrameClient()
+    with socket.create_server(("127.0.0.1", 0)) as port, socket.create_connection(port.getsockname()) as link:
+        client.transport.get_extra_info = {"socket": link, "peername": link.getpeername()}.get
+        if is_slow:
+            link.send(bytes(8 << 20), socket.MSG_DONTWAIT)
+        client.connection.drain()
+        client.world.loop.advance(1.5)
+        assert client.transport.sent_eof != is_slow
+    client.world.loop.advance(1.5)
+    assert client.transport.sent_eof
 
 
 def test_nothing_is_sent_after_the_end() -> None:
