@@ -29,6 +29,9 @@ share of the queue beside many busy streams."""
 LULL_S: Final = 0.1
 LULL_TIMEOUT_S: Final = 1.0
 """The time without a new call that a graceful stop waits for, and the limit of that wait."""
+DISCONNECT_S: Final = 2.0
+"""Time that a graceful stop waits for clients to disconnect, because a call ends before its response has crossed a slow
+link.  A blocking client does not read its idle connection, and a longer stop would cost leases."""
 LINGER_S: Final = 0.2
 """Time for clients to read their last responses, and to disconnect."""
 CHECK_S: Final = 0.005
@@ -112,6 +115,9 @@ class GrpcioListener:
             self._shut_down()
         while self._calls.count and now_s() < began_s + timeout_s:  # noqa: ASYNC110 - costs the calls nothing
             await asyncio.sleep(CHECK_S)
+        if self._life is not None:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._events.ended.wait(), min(DISCONNECT_S, began_s + timeout_s - now_s()))
         return not self._calls.count
 
     def _shut_down(self) -> None:

@@ -84,6 +84,8 @@ def _options(limits: Limits, *, is_secure: bool) -> list[tuple[str, int]]:
     ]
     if limits.concurrent_streams_max < 0x7FFFFFFF:
         options.append(("grpc.max_concurrent_streams", limits.concurrent_streams_max))
+        # grpcio would also count ended calls that are not freed yet, and so refuse clients that keep to the limit.
+        options.append(("grpc.http.overload_protection", 0))
     if limits.keepalive_interval_s:
         timeout_ms = int((limits.keepalive_timeout_s or 20.0) * 1000)
         # By default grpcio pings only clients with open calls, at most twice without data, and waits a minute for

@@ -24,6 +24,7 @@ import structlog
 from actcd.net import supervision
 from actcd.net.grpcio.engine import GrpcioListener
 from actcd.net.grpcio.port import GrpcioPort
+from actcd.net.http2 import frames
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import OK, Call, Code, HttpRequest, HttpResponder, Limits, Routes, Status, Stream
 from tests.fuzz.odd import wire
@@ -490,6 +491,55 @@ def test_a_call_that_follows_the_start_of_a_drain_is_served_by_grpcio(monkeypatc
             engine.run(asyncio.sleep(0))
             assert unary_unary(channel, "Echo")(b"late", timeout=WAIT_S) == b"late"
             assert draining.result(WAIT_S)
+    finally:
+        engine.stop()
+
+
+def test_a_drain_of_grpcio_waits_for_a_client_that_has_not_read_its_goaway(monkeypatch):
+    """On a slow link, the responses of ended calls may still be ahead of it."""
+    monkeypatch.setattr("actcd.net.grpcio.engine.DISCONNECT_S", WAIT_S, raising=False)
+    engine = Engine("grpcio")
+    try:
+        with socket.create_connection(("127.0.0.1", engine.port), WAIT_S) as client:
+            client.sendall(frames.PREFACE + frames.frame(frames.SETTINGS, 0, 0, b""))
+            assert client.recv(1)
+            draining = asyncio.run_coroutine_threadsafe(engine.listener.drain(WAIT_S), engine.loop)
+            with pytest.raises(TimeoutError):
+                draining.result(1)
+        assert draining.result(WAIT_S)
+    finally:
+        engine.stop()
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("limit", ["UNACCEPTED_MAX", "UNACCEPTED_S_MAX"])
+def test_grpcio_cancels_waiting_calls_beyond_a_limit_and_serves_later_ones(limit, monkeypatch):
+    monkeypatch.setattr(f"actcd.net.grpcio.port.{limit}", 1)
+    engine, resumed = Engine("grpcio"), threading.Event()
+    try:
+        with engine.channel() as channel:
+            echo = unary_unary(channel, "Echo")
+            echo(b"", timeout=WAIT_S)
+            engine.loop.call_soon_threadsafe(resumed.wait)
+            calls = [echo.future(b"", timeout=WAIT_S) for _ in range(100)]
+            time.sleep(3)  # the calls age
+            resumed.set()
+            assert {each.code().name for each in calls} == {"OK", "CANCELLED"}
+            assert echo(b"later", timeout=WAIT_S) == b"later"
+    finally:
+        resumed.set()
+        engine.stop()
+
+
+@pytest.mark.parametrize("kind", ["native", "grpcio"])
+def test_a_burst_above_the_limit_of_streams_waits_in_its_client(kind):
+    engine = Engine(kind, Limits(concurrent_streams_max=10))
+    try:
+        with engine.channel() as channel:
+            echo = unary_unary(channel, "Echo")
+            echo(b"", timeout=WAIT_S)
+            calls = [echo.future(b"", timeout=WAIT_S) for _ in range(500)]
+            assert {each.code().name for each in calls} == {"OK"}
     finally:
         engine.stop()
 
