@@ -6,9 +6,11 @@ daemon/server.py.
 
 from __future__ import annotations
 
+import ctypes
 import faulthandler
 import os
 import signal
+import struct
 import sys
 import traceback
 from contextlib import suppress
@@ -42,6 +44,7 @@ if TYPE_CHECKING:
     from actcd.daemon.server import FaultInjector
 
 EXIT_REFUSED = 1
+_SS_DISABLE = 2
 
 SWITCH_INTERVAL_S = 0.0005
 """Longest time that a thread keeps the interpreter while another one waits for it.  The core loop shares the
@@ -84,6 +87,12 @@ def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
     return 0
 
 
+def _disable_signal_stack() -> None:
+    """Run handlers on the thread's own stack.  Five signals at once can overflow the one that faulthandler installs."""
+    if sys.platform == "linux":
+        ctypes.CDLL(None).sigaltstack(struct.pack("PiN", 0, _SS_DISABLE, 0), None)
+
+
 class StopSignal:
     """Catches SIGTERM and SIGINT."""
 
@@ -92,6 +101,7 @@ class StopSignal:
         self.host: ThreadActorSystem | None = None
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self._catch)
+        _disable_signal_stack()
 
     @property
     def name(self) -> str:

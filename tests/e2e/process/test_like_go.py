@@ -142,3 +142,20 @@ def test_a_call_with_a_content_length_passes_a_proxy_with_a_namespace(server, tm
         curl = ["curl", "-si", "--noproxy", "*", "--http2-prior-knowledge", "-H", "content-type: application/grpc"]
         command = [*curl, "--data-binary", "@-", f"http://{proxy.endpoint}/etcdserverpb.KV/Range"]
         assert b"grpc-status: 0" in subprocess.check_output(command, input=b"\0\0\0\0\5\n\3key", timeout=60)
+
+
+def test_a_servers_main_thread_survives_many_signals_at_once():
+    """Their handlers nest, and each takes kilobytes of its stack."""
+    program = """
+import signal
+from actcd.cli.process import prepare_process
+from actcd.daemon.process.run import StopSignal
+prepare_process()
+StopSignal()
+strays = range(signal.SIGRTMIN, signal.SIGRTMAX)
+signal.pthread_sigmask(signal.SIG_BLOCK, strays)
+for number in strays:
+    signal.raise_signal(number)
+signal.pthread_sigmask(signal.SIG_UNBLOCK, strays)
+"""
+    assert subprocess.run([sys.executable, "-c", program], check=False).returncode == 0
