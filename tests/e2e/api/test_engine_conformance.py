@@ -515,6 +515,7 @@ def test_a_drain_of_grpcio_waits_for_a_client_that_has_not_read_its_goaway(monke
 @pytest.mark.parametrize("limit", ["UNACCEPTED_MAX", "UNACCEPTED_S_MAX"])
 def test_grpcio_cancels_waiting_calls_beyond_a_limit_and_serves_later_ones(limit, monkeypatch):
     monkeypatch.setattr(f"actcd.net.grpcio.port.{limit}", 1)
+    is_ignored = limit == "UNACCEPTED_MAX" and tuple(map(int, grpc.__version__.split(".")[:2])) < (1, 82)
     engine, resumed = Engine("grpcio"), threading.Event()
     try:
         with engine.channel() as channel:
@@ -524,7 +525,7 @@ def test_grpcio_cancels_waiting_calls_beyond_a_limit_and_serves_later_ones(limit
             calls = [echo.future(b"", timeout=WAIT_S) for _ in range(100)]
             time.sleep(3)  # the calls age
             resumed.set()
-            assert {each.code().name for each in calls} == {"OK", "CANCELLED"}
+            assert {each.code().name for each in calls} == ({"OK"} if is_ignored else {"OK", "CANCELLED"})
             assert echo(b"later", timeout=WAIT_S) == b"later"
     finally:
         resumed.set()
