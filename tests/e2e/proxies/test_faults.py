@@ -102,7 +102,8 @@ def test_a_health_check_at_the_metrics_address_leaves_watches_alone(tmp_path, se
 
 @pytest.mark.extended
 def test_calls_outlast_a_pause_of_the_only_member(tmp_path, make_server):
-    server = make_server(actcd(), {})
+    """The member's own timeout of requests is 25 s here, because the write may reach it before the signal stops it."""
+    server = make_server(actcd(), {"election-timeout": 10_000})
     with proxying(actcd_proxy(), tmp_path / "proxy", [server]) as proxy, connect(proxy.endpoint) as client:
         put(client, b"k", b"v")
         server.process.send_signal(signal.SIGSTOP)
