@@ -102,12 +102,12 @@ def test_a_health_check_at_the_metrics_address_leaves_watches_alone(tmp_path, se
 
 @pytest.mark.extended
 def test_calls_outlast_a_pause_of_the_only_member(tmp_path, make_server):
-    """The member's own timeout of requests is 25 s here, because the write may reach it before the signal stops it."""
-    server = make_server(actcd(), {"election-timeout": 10_000})
+    server = make_server(actcd(), {})
     with proxying(actcd_proxy(), tmp_path / "proxy", [server]) as proxy, connect(proxy.endpoint) as client:
         put(client, b"k", b"v")
         server.process.send_signal(signal.SIGSTOP)
         try:
+            wait_for(lambda: not server.page("/version", timeout_s=1)[0], 20, "the signal has stopped the member")
             write = client.kv.Put.future(rpc_pb2.PutRequest(key=b"k"), timeout=60)
             with pytest.raises(grpc.FutureTimeoutError):
                 write.result(timeout=10)
