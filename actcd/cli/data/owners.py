@@ -39,7 +39,7 @@ def give_to_owner(model: Path, made: Path) -> None:
 
 
 def _enter(path: Path, user_id: int, opened: ExitStack) -> int:
-    """Open *path*. After a link of this user, it must reach a place that the user has already."""
+    """Open *path*. Raises OSError if it has a link of this user, who owns neither its target nor a later entry."""
     descriptor, link = None, ""
     for name in path.absolute().parts:
         entry = os.lstat(name, dir_fd=descriptor)

@@ -94,7 +94,7 @@ def _disable_signal_stack() -> None:
 
 
 class StopSignal:
-    """Catches SIGTERM and SIGINT."""
+    """Catches SIGTERM and SIGINT, and disables the alternate stack for signal handlers."""
 
     def __init__(self) -> None:
         self.number: int | None = None

@@ -359,7 +359,7 @@ def test_a_cancelled_call_is_done(engine: Engine, channel: grpc.Channel) -> None
     future.cancel()
     (call,) = engine.service.held
     eventually(lambda: call.done)
-    unary_unary(channel, "Echo")(b"", timeout=WAIT_S)  # meanwhile the engine frees the call
+    unary_unary(channel, "Echo")(b"", timeout=WAIT_S)  # gives the engine time to free the cancelled call
     assert call.peer.startswith("127.0.0.1:")
     assert (call.common_name, call.metadata.get("token"), call.deadline_s) == (None, None, None)
 

@@ -31,7 +31,7 @@ def rights(access, spans):
 
 
 RIGHTS = rights("READ", SPANS) | rights("WRITE", SPANS)
-"""Each is also the name of the user who lacks it."""
+"""The names of all permissions. For each, a user of the same name lacks that permission."""
 
 
 def range_of(spans):

@@ -33,7 +33,7 @@ class Link:
         self._methods: dict[Call, str] = {}
         """The calls that `leave` may end."""
         self.staying: Final[set[Call]] = set()
-        """Running watches with a token, which `leave` spares: if it has expired, no other member accepts them."""
+        """Running watches with a token.  `leave` skips them, because another member would reject an expired token."""
         self._version: str | None = None
 
     @property

@@ -82,7 +82,7 @@ class WatchGroup:
         return sum(len(each.receivers) - 1 for each in self._broadcasts.confirmed.values())
 
     def needs_tick(self, now_s: float, progress_interval_s: float) -> bool:
-        """Whether time alone may have caused work.  This is cheap, because each token has its own group."""
+        """Whether the stream has no response yet, or a progress request is due.  Each tick asks all groups."""
         return not self._has_response or self._progress.is_due(now_s, progress_interval_s)
 
     def take_output(self, now_s: float, progress_interval_s: float) -> Output:
