@@ -108,7 +108,7 @@ def _run(program: Sequence[str], held: _Held, *, stops_on_loss: bool) -> None:
             process.terminate()  # first, because standard error may block
         if holder.lost:
             main.start(holder.resume_renewals)
-        reason = "its lease may have expired" if holder.lost else "its key was deleted"
+        reason = "its lease was revoked or may have expired" if holder.lost else "its key was deleted"
         with suppress(OSError):  # the program must still be awaited
             report(f"Warning: the lock {holder.key} is lost: {reason}, so another program may hold it")
         main.wait_until(lambda: end.is_done)

@@ -77,7 +77,8 @@ def test_a_loss_is_reported_while_the_program_runs(loss, stops, start, member, c
     {"revoked": partial(client.revoke_lease, lease_id), "deleted": partial(client.delete, key), "outage": member.kill}[
         loss
     ]()
-    command.wait_for(lambda: f"Warning: the lock {key} is lost" in command.errors, "the warning")
+    reason = "its key was deleted" if loss == "deleted" else "its lease was revoked or may have expired"
+    command.wait_for(lambda: f"Warning: the lock {key} is lost: {reason}" in command.errors, "the warning")
     if stops:
         assert (command.exit_code(), command.lines) == (255, [key])
     else:
