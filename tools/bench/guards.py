@@ -14,9 +14,12 @@ from tools.bench.rows import PUT, Bench, Row
 REPEATS_COUNT: Final = 5
 """The servers alternate, because the speed of a shared machine varies by more than a guard of other keys costs."""
 SCHEMA: Final = {"type": "object", "properties": {"port": {"type": "integer"}, "name": {"type": "string"}}}
+REFERRING: Final = {"$defs": {"document": SCHEMA}, "$ref": "#/$defs/document"}
+"""A child process checks the values of a schema with a reference."""
 EXTENSIONS: Final = [
     {"actor": "tools.bench.guards:Accepting"},
     {"actor": "actcd.extensions.schemas:SchemaActor", "options": {"prefix": "schema/", "schema": SCHEMA}},
+    {"actor": "actcd.extensions.schemas:SchemaActor", "options": {"prefix": "ref/", "schema": REFERRING}},
 ]
 DOCUMENT: Final = b'{"port": 80, "name": "'.ljust(len(PUT.value) - 2, b"x") + b'"}'
 READ: Final = RangeRequest(key=PUT.key)
@@ -39,6 +42,7 @@ def rows() -> list[Row]:
             "guarded writes",
             ("through a guard that accepts all", PutRequest(key=b"guarded/put", value=PUT.value)),
             ("through a schema", PutRequest(key=b"schema/put", value=DOCUMENT)),
+            ("through a schema behind a $ref", PutRequest(key=b"ref/put", value=DOCUMENT)),
         ),
         _row("beside a guard", (WITHOUT, PUT), (BESIDE, PUT), (WITHOUT, READ), (BESIDE, READ)),
     ]
