@@ -266,12 +266,13 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             self._node.transfer_leader(self._node.id)
         if self._history is not None:
             self._history.tick()
-        lag = LagUpdate(self._node.lag.level, self._node.lag.backlog_ticks * self._tick_s)
-        if lag != self._lag:
-            self._notice_lag(lag)
+        self._notice_lag()
 
-    def _notice_lag(self, lag: LagUpdate) -> None:
+    def _notice_lag(self) -> None:
         node = self._node
+        lag = LagUpdate(node.lag.level, node.lag.backlog_ticks * self._tick_s)
+        if lag == self._lag:
+            return
         was_behind, self._lag = self._lag.level >= LagLevel.BEHIND, lag
         if node.lag.is_behind and not was_behind:
             self._logger.warning(
@@ -309,6 +310,9 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         if not node.leader_id:
             self._start_election_if_alone()
         self._retention.note_applied()
+        if node.lag.is_behind:
+            node.lag.note_applied(node.applied)
+            self._notice_lag()
 
     def _start_election_if_alone(self) -> None:
         # The only voter can start an election immediately, as soon as its own membership is applied.

@@ -10,9 +10,11 @@ from actcd.actors.messages.common import SoftState, Tick
 from actcd.actors.messages.disk_space import UnappliedEntries
 from actcd.actors.messages.peer_transport import Send
 from actcd.actors.messages.raft import (
+    Applied,
     ConfChangeApplied,
     DiskStallUpdate,
     LogSpaceUpdate,
+    ObserveLag,
     ObserveRole,
     Propose,
     ProposeConfChange,
@@ -33,6 +35,7 @@ from actcd.actors.raft.actor import only_last_acknowledgement
 from actcd.actors.raft.events import shown
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import LeaderChanged, NoSpace, ProposalDropped, TimeoutDueToConnectionLost
+from actcd.core.raft.lag import LagLevel
 from actcd.core.raft.messages import (
     ConfChange,
     ConfChangeType,
@@ -144,6 +147,22 @@ def test_gathered_proposals_are_forwarded_to_the_next_leader() -> None:
     raft.tell(Step([message(MessageType.HEARTBEAT, 3, term=term)]))
     sent = [each for send in raft.carrier.of(Send) for each in send.messages if each.type is MessageType.PROPOSE]
     assert [(each.to, [entry.data for entry in each.entries]) for each in sent] == [(3, [b"2"])]
+
+
+def test_a_member_that_has_caught_up_says_so_before_the_next_tick() -> None:
+    """A starting member begins to serve at that moment, and would reject all calls that have waited for it."""
+    raft, listener = Raft(make_node([1], commit=1, applied=1)), FakeMailbox()
+    raft.tell(ObserveLag(listener))
+    for index in range(2, 101):
+        entries = (Entry(1, index, EntryType.NORMAL, b""),)
+        append = message(MessageType.APPEND, term=1, index=index - 1, log_term=1, entries=entries, commit=index)
+        raft.tell(Step([append]))
+        raft.tell(Tick(index / 10))
+    raft.sync()
+    raft.tell(Applied(10))
+    assert listener.messages[-1].level is LagLevel.FAR_BEHIND
+    raft.tell(Applied(100))
+    assert listener.messages[-1].level is LagLevel.CURRENT
 
 
 def test_an_outdated_stable_is_ignored() -> None:

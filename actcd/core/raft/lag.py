@@ -78,8 +78,16 @@ class Lag:
         self.backlog_ticks = max(len(self._unapplied) - 1, 0)
         self.level = self._judge(synced, applied)
 
+    def note_applied(self, applied: int) -> None:
+        """Become current without waiting for a tick. A starting member gets all its waiting calls as it catches up."""
+        if self._is_current(applied):
+            self.level = LagLevel.CURRENT
+
+    def _is_current(self, applied: int) -> bool:
+        return applied >= self._before(self._commits, 1.0)
+
     def _judge(self, synced: int, applied: int) -> LagLevel:
-        if applied >= self._before(self._commits, 1.0):
+        if self._is_current(applied):
             return LagLevel.CURRENT
         if 0 < self.best_applied <= applied or 0 < self._before(self._bests, 0.5) <= applied:
             return LagLevel.DELAYED_WITH_ALL
