@@ -79,7 +79,7 @@ class Lag:
         self.level = self._judge(synced, applied)
 
     def note_applied(self, applied: int) -> None:
-        """Become current without waiting for a tick. A starting member gets all its waiting calls as it catches up."""
+        """Reset the level between ticks, because a starting member serves its waiting calls once it has caught up."""
         if self._is_current(applied):
             self.level = LagLevel.CURRENT
 
