@@ -1,4 +1,4 @@
-"""Keeps a service able to start after root has run a tool on its data: new files get the owner of their place.
+"""Changes the owner of files that root's tools create in a service's data, so that the service can still open them.
 
 These tools cannot write with the service's rights (files/owners.py), because they read root's backups meanwhile, and
 fill mount points that still belong to root. Owners are changed by descriptor, so the service cannot slip in a link.

@@ -353,7 +353,7 @@ def test_headers_that_differ_in_the_timeout_are_not_confused(channel: grpc.Chann
 
 
 def test_a_cancelled_call_is_done(engine: Engine, channel: grpc.Channel) -> None:
-    """After a client cancels a unary call, the service sees that the call is done, and still who made it."""
+    """A cancelled unary call is marked as done, and the service can still read its peer and metadata."""
     future: Any = unary_unary(channel, "Never").future(b"")
     eventually(lambda: bool(engine.service.held))
     future.cancel()

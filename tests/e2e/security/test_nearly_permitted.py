@@ -1,4 +1,4 @@
-"""Generated requests of users whose permissions nearly suffice. Random permissions seldom reach the last check.
+"""Tests generated requests with users who lack one permission each. Random permissions seldom reach the last check.
 
 The keys are divided into spans, and a right is the permission to read or to write one span. For each right, one user
 has all others. So a request must be denied to exactly the users who lack a right that it needs. The needs are stated
