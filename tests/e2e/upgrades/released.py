@@ -10,7 +10,14 @@ import pytest
 
 from tests.e2e.harness import ROOT, Program
 
-COMMITS = {"0.1.0": "a3b54d15", "0.2.0": "f3981de1", "0.3.0": "63746fae", "0.4.0": "ebd0e6bb", "0.5.0": "838163ce"}
+COMMITS = {
+    "0.1.0": "a3b54d15",
+    "0.2.0": "f3981de1",
+    "0.3.0": "63746fae",
+    "0.4.0": "ebd0e6bb",
+    "0.5.0": "838163ce",
+    "0.6.0": "78ba11be",
+}
 """The commit of each release, oldest first."""
 PREVIOUS_VERSION, PREVIOUS = list(COMMITS.items())[-1]
 UNNUMBERED = ("700c587", "b7bd5fc1")
