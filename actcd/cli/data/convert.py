@@ -19,6 +19,7 @@ from google.protobuf.message import DecodeError
 
 from actcd.cli.data.members_in_log import membership_from_log
 from actcd.cli.data.owners import give_to_owner
+from actcd.cli.data.v2_keys import v2_keys
 from actcd.core.alarms.quota import NO_QUOTA
 from actcd.core.apply.applier import Applier
 from actcd.core.apply.conf_state import decode_conf_state, encode_conf_state
@@ -92,13 +93,15 @@ def to_actcd(
 ) -> Converted:
     """Create *output*, a data directory of actcd, from that of a stopped etcd; None converts it in place.
 
-    *force* permits data of a newer version than ours.  Raises NotConvertible, BoltError, StorageError, WalError or
-    OSError, and then leaves everything unchanged.
+    *force* permits data of a newer version than ours, and the loss of v2 keys.  Raises NotConvertible, BoltError,
+    StorageError, WalError or OSError, and then leaves everything unchanged.
     """
     member = data_dir / "member"
     bbolt = member / "snap" / "db"
 
     def fill(path: Path, log: MemberLog) -> Converted:
+        if not force:
+            _refuse_v2_keys(log, data_dir)
         backend = open_leveldb(path)
         with closing(backend):
             import_into(bbolt, backend, progress)
@@ -319,6 +322,19 @@ def _settle_members(store: Store, log: MemberLog) -> None:
         conf_state = ConfState(voters, tuple(member.id for member in members if member.is_learner))
     store.bucket_put(Bucket.META, b"confState", encode_conf_state(conf_state))
     store.flush(sync=True)
+
+
+def _refuse_v2_keys(log: MemberLog, data_dir: Path) -> None:
+    try:
+        keys = v2_keys(log.snapshot, log.entries)
+    except MalformedMember as error:
+        raise NotConvertible(f"its raft snapshot is invalid: {error}") from error
+    if keys:
+        raise NotConvertible(
+            f"{data_dir} has keys of etcd's v2 API ({len(keys)}, such as {keys[0]!r}), which actcd would lose for "
+            "good; snapshots lack them, too. Move their clients and data to the v3 API first. If the keys are deleted "
+            "or no longer needed, run 'actcd migrate --to actcd' with --force"
+        )
 
 
 def _refuse_newer(store: Store) -> None:

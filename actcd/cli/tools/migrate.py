@@ -41,7 +41,7 @@ _FORM = re.compile(r"[0-9]+\.[0-9]+", re.ASCII)
 _DATA_DIR = text_option("data-dir", "The data directory", placeholder="DIR", is_needed=True)
 _WAL_DIR = text_option("wal-dir", "Directory of its log; DATA-DIR/member/wal if not given", "", "DIR")
 _TARGET: Option[str] = text_option("target-version", "Target storage version, such as 3.6", "", "X.Y")
-_FORCE = switch("force", "Continue if a check fails. Not recommended")
+_FORCE = switch("force", "Continue if a check of the version fails, or if keys of the v2 API would be lost")
 _TO = choice_option("to", "Convert the data directory for this server", ("etcd", "actcd"), "")
 _OUTPUT = text_option("output-dir", "Output directory of --to; in place if not given", "", "DIR")
 

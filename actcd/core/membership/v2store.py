@@ -87,6 +87,20 @@ def members_in(data: bytes) -> list[Member]:
     return members
 
 
+def keys_in(data: bytes) -> list[str]:
+    """Return the keys that clients of the v2 API have stored in a tree, without folders. Raises MalformedMember."""
+    keys: list[str] = []
+    folders = [("", _child(json_object(data).get("Root"), "1"))] if data else []
+    while folders:
+        path, folder = folders.pop()
+        for name, node in _children(folder).items():
+            if isinstance(node, dict) and node.get("Children") is not None:
+                folders.append((f"{path}/{name}", node))
+            else:
+                keys.append(f"{path}/{name}")
+    return keys
+
+
 def _children(node: object) -> dict[str, object]:
     children = node.get("Children") if isinstance(node, dict) else None
     if children is None:

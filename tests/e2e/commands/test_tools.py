@@ -6,6 +6,7 @@ Their output equals the server's own answers, and they change nothing that they 
 import hashlib
 import json
 import shutil
+import subprocess
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
@@ -16,7 +17,7 @@ import pytest
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest
 from tests.e2e.client import connect
 from tests.e2e.commands.tool_runs import run_tool
-from tests.e2e.harness import Server, actcd, real_etcd, run_etcdctl, running
+from tests.e2e.harness import Server, actcd, etcd_tool, real_etcd, run_etcdctl, running
 
 pytestmark = pytest.mark.e2e
 
@@ -240,6 +241,23 @@ def test_data_migrate_from_etcd_to_actcd_and_back(tmp_path: Path) -> None:
             ctl(home, "put", "from-etcd", "x")
         finally:
             home.kill()
+
+
+@pytest.mark.parametrize("snapshot_count", [2, 10_000], ids=["in-the-snapshot", "in-the-log"])
+def test_data_with_v2_keys_is_converted_only_by_force(tmp_path: Path, snapshot_count: int) -> None:
+    etcd = Server(real_etcd(), tmp_path, {"enable-v2": True, "snapshot-count": snapshot_count})
+    with running(etcd):
+        command = [etcd_tool("etcdctl"), f"--endpoints=http://{etcd.endpoint}", "set", "/service/leader", "a"]
+        subprocess.run(command, env={"ETCDCTL_API": "2"}, capture_output=True, check=True, timeout=20)
+        for _ in range(4):
+            ctl(etcd, "put", "key", "value")
+        etcd.stop()
+        before, words = fingerprint(etcd.data_dir), ("migrate", f"--data-dir={etcd.data_dir}", "--to=actcd")
+        done = run_tool(*words)
+        assert done.returncode == 1
+        assert "v2 API (1, such as '/service/leader')" in done.stderr
+        assert fingerprint(etcd.data_dir).keys() == before.keys()
+        assert run_tool(*words, "--force").returncode == 0
 
 
 def test_defrag_frees_space(tmp_path: Path) -> None:
