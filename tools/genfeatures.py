@@ -95,6 +95,10 @@ work after `actcd`.
   A repeated `--endpoints` adds to the list.
 - A command can be abbreviated, as in `etcdctl endp stat`. After `actcd`, the first word must be complete.
 - A flag overrides its variable, where etcdctl fails. Surplus words and negative numbers are refused.
+- Commands on files, such as `snapshot restore`, accept the global flags and their variables, and ignore those that
+  they do not need, as in etcdctl 3.5. The commands `actcd cluster` refuse `--endpoints`: the configuration file
+  selects their cluster.
+- The flags of etcdctl 3.4 to 3.6 work, too, except those of 3.4's `migrate`, which converts keys of the v2 API.
 
 ## What etcd gets from Go
 

@@ -4,8 +4,11 @@ Tests that use them are marked `reference`. `make test-reference` builds the pro
 """
 
 import os
+import subprocess
 from pathlib import Path
 from typing import Final
+
+import pytest
 
 from tests.e2e.harness import ROOT, Program
 
@@ -34,3 +37,14 @@ def tool(name: str, release: str = NEWEST) -> str:
 
 def etcd(release: str = NEWEST) -> Program:
     return Program(f"etcd-{release}", (tool("etcd", release),))
+
+
+def etcdctl_3_4() -> str:
+    """Path of Debian's etcdctl 3.4. Skips the test if it is not installed."""
+    path = Path("/usr/bin/etcdctl")
+    if not path.exists():
+        pytest.skip(f"there is no {path}: install Debian's etcd-client")
+    shown = subprocess.run([path, "version"], env={"ETCDCTL_API": "3"}, capture_output=True, text=True, check=False)
+    if "etcdctl version: 3.4." not in shown.stdout:
+        pytest.skip(f"{path} is not of 3.4: {shown.stdout}")
+    return str(path)

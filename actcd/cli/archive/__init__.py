@@ -11,10 +11,14 @@ from actcd.cli.archive.restore_keys import RESTORE_KEYS
 from actcd.cli.archive.run import ADD_BASE, ADOPT, RUN
 from actcd.cli.archive.upkeep import PRUNE, VERIFY
 from actcd.cli.tools.commands import Command
+from actcd.cli.tools.global_flags import with_global_flags
 
 ARCHIVE = Command(
     "archive",
     "Write, restore, search and check the archive of a cluster, which contains every change.",
-    commands=(RUN, ADD_BASE, ADOPT, LIST, GET, HISTORY, DIFF, RESTORE, RESTORE_KEYS, PRUNE, VERIFY),
+    commands=(
+        *(RUN, ADD_BASE, ADOPT),
+        *map(with_global_flags, (LIST, GET, HISTORY, DIFF, RESTORE, RESTORE_KEYS, PRUNE, VERIFY)),
+    ),
 )
 COMMANDS: Final = (ARCHIVE,)

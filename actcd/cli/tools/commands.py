@@ -99,6 +99,8 @@ class Command:
     """Options that many commands have in common.  The help lists them last."""
     runs_program: str = ""
     """Describes the program that can follow ``--``.  If empty, the arguments after ``--`` are further words."""
+    ignored: tuple[Option[Any], ...] = ()
+    """Global flags that a command on files accepts, with any value. Help and completion do not list them."""
 
     @property
     def all_options(self) -> tuple[Option[Any], ...]:
@@ -191,9 +193,12 @@ def read(
     program: list[str] = []
     values: dict[str, Any] = {}
     typed: dict[str, str] = {}
-    options = {name: option for option in command.all_options for name in (option.name, option.short) if name}
+    accepted = command.ignored + command.all_options
+    options = {name: option for option in accepted for name in (option.name, option.short) if name}
 
     def take(option: Option[Any], text: str) -> None:
+        if option in command.ignored:
+            return
         typed[option.name] = f"--{option.name}" if option.is_switch and text == "true" else f"--{option.name}={text}"
         try:
             values[option.name] = option.read(text)
@@ -217,7 +222,7 @@ def read(
             raise BadFlag(f"flag needs an argument: --{option.name}")
         take(option, f"{values[option.name]},{text}" if option.adds_up and option.name in values else text)
     for name, text in (defaults or {}).items():
-        if name in options and name not in values:
+        if name in options and name not in values and _takes_default(command, options[name], text):
             take(options[name], text)
     missing = [f'"{option.name}"' for option in command.all_options if option.is_needed and option.name not in values]
     if missing:
@@ -233,9 +238,14 @@ def read(
     return command, Invocation(words, values, program, [*path.split(), *typed.values()])
 
 
+def _takes_default(command: Command, option: Option[Any], text: str) -> bool:
+    """Return False if a variable gives a command on files an output format that only other commands have."""
+    return not (command.ignored and option.choices) or text in option.choices
+
+
 def _switches(command: Command) -> Iterator[str]:
     """Yield the names of the switches of *command* and of all commands below it."""
-    for option in command.all_options:
+    for option in command.all_options + command.ignored:
         if option.is_switch:
             yield from (option.name, option.short)
     for each in command.commands:
@@ -287,6 +297,8 @@ def _help_lines(command: Command, path: str) -> Iterator[str]:
         yield "\nExamples:"
         yield from (f"  {example}" for example in command.examples)
     yield from option_lines("Common flags", command.shared)
+    if command.ignored:
+        yield "\nOther global flags of etcdctl, such as --endpoints, are accepted and have no effect."
 
 
 def option_lines(title: str, options: Sequence[Option[Any]]) -> Iterator[str]:

@@ -12,7 +12,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from actcd.cli.signals import interruptible
-from actcd.cli.tools.commands import Command, text_option, write_out
+from actcd.cli.tools.commands import Command, switch, text_option, without_effect, write_out
 from actcd.cli.tools.offline import LOCK_TIMEOUT, UTL_FORMATS, Kind, find_member, lock_store
 from actcd.cli.tools.output import Progress, put_line
 from actcd.core.mvcc.key_encoding import ATTACHED, CURRENT, HISTORY, RECORDS, Bucket
@@ -55,6 +55,6 @@ DEFRAG = Command(
     "running members, omit --data-dir. Compact old revisions first ('actcd compaction'): other revisions are kept.",
     _defrag,
     (),
-    (_DATA_DIR, _WRITE_OUT, LOCK_TIMEOUT),
+    (_DATA_DIR, _WRITE_OUT, LOCK_TIMEOUT, without_effect(switch("cluster", ""))),
     examples=("actcd defrag --data-dir default.etcd",),
 )

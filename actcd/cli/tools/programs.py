@@ -16,6 +16,7 @@ from actcd.cli.tools.defrag import DEFRAG
 from actcd.cli.tools.dev import DEV
 from actcd.cli.tools.dump_db import DUMP_DB
 from actcd.cli.tools.dump_log import DUMP_LOG
+from actcd.cli.tools.global_flags import with_global_flags
 from actcd.cli.tools.hashkv import HASHKV
 from actcd.cli.tools.migrate import MIGRATE
 from actcd.cli.tools.offline import NotUsable
@@ -55,7 +56,7 @@ def program() -> Command:
     return replace(member(), commands=(*others, helping))
 
 
-_TOOLS = (SNAPSHOT, HASHKV, DEFRAG, DUMP_LOG, DUMP_DB, MIGRATE, CLUSTER, CERT, DEV)
+_TOOLS = (*map(with_global_flags, (SNAPSHOT, HASHKV, DEFRAG, DUMP_LOG, DUMP_DB, MIGRATE)), CLUSTER, CERT, DEV)
 TOOLS: dict[str, Command] = {tool.name: tool for tool in (*_TOOLS, completion_of(program))}
 
 REFUSALS = (

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
-from typing import Final, Self
+from typing import Self
 
 import pytest
 
@@ -42,10 +42,6 @@ from tests.e2e.harness import (
 from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
-
-
-OLDER: Final = Path("/usr/bin/etcdctl")
-"""Path of Debian's etcdctl 3.4."""
 
 
 class Pair:
@@ -113,12 +109,7 @@ def tool(request: pytest.FixtureRequest) -> str:
         return etcd_tool("etcdctl")
     if request.param == "3.7":
         return releases.tool("etcdctl", "3.7")
-    if not OLDER.exists():
-        pytest.skip(f"there is no {OLDER}: install Debian's etcd-client")
-    shown = subprocess.run([OLDER, "version"], env={"ETCDCTL_API": "3"}, capture_output=True, text=True, check=False)
-    if "etcdctl version: 3.4." not in shown.stdout:
-        pytest.skip(f"{OLDER} is not of 3.4: {shown.stdout}")
-    return str(OLDER)
+    return releases.etcdctl_3_4()
 
 
 def is_newest(tool: str) -> bool:

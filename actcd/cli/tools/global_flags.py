@@ -1,0 +1,19 @@
+"""Lets commands on files accept etcdctl's global flags, which runbooks and aliases put on every command line."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from actcd.cli.client.options import GLOBAL
+
+if TYPE_CHECKING:
+    from actcd.cli.tools.commands import Command
+
+
+def with_global_flags(command: Command) -> Command:
+    """Return *command*, which now ignores the global flags that it does not use. So do its subcommands."""
+    if command.commands:
+        return replace(command, commands=tuple(map(with_global_flags, command.commands)))
+    used = {option.name for option in command.all_options}
+    return replace(command, ignored=tuple(option for option in GLOBAL if option.name not in used))
