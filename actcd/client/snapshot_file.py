@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from hashlib import sha256
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.errors import EtcdError
 from actcd.files.replace import put_in_place
+from actcd.files.streams import close_durably, create_file
+from actcd.files.unfinished import Unfinished
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -17,11 +18,15 @@ TRAILER_BYTES: Final = 32
 
 
 class SnapshotFile:
-    """Writes to PATH.part, which only the user can read.  Its methods wait for the disk, and raise OSError."""
+    """Writes to a file beside *path* that only the user can read.  Its methods wait for the disk, and raise OSError."""
 
     def __init__(self, path: Path) -> None:
-        self._path, self._part = path, path.with_name(f"{path.name}.part")
-        self._file = open(self._part, "wb", opener=lambda name, flags: os.open(name, flags, 0o600))  # noqa: SIM115
+        self._path, self._part = path, Unfinished(path.parent)
+        try:
+            self._file = create_file(self._part.path)
+        except BaseException:
+            self._part.close()
+            raise
         self._digest = sha256()
         self._tail = b""
         self.size_bytes = 0
@@ -43,12 +48,13 @@ class SnapshotFile:
                 f"the snapshot is damaged: expected sha256 {self._tail.hex()}, as its last {TRAILER_BYTES} bytes say, "
                 f"found {self._digest.hexdigest()}"
             )
-        self._file.close()
-        put_in_place(self._part, self._path)
+        close_durably(self._file)
+        put_in_place(self._part.path, self._path)
+        self._part.close()
 
     def discard(self) -> None:
         """Remove the file, unless it is committed."""
         try:
             self._file.close()
         finally:
-            self._part.unlink(missing_ok=True)
+            self._part.close()

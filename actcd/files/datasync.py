@@ -2,6 +2,9 @@
 
 On macOS, fsync returns when the data is in the disk's own cache, which is lost in a power failure. F_FULLFSYNC also
 flushes this cache.
+
+A failed sync of a file must not be repeated and trusted. Linux reports the error once, and then treats the unwritten
+pages as clean, so the data has to be written again.
 """
 
 from __future__ import annotations
@@ -10,6 +13,8 @@ import errno
 import os
 import sys
 from typing import TYPE_CHECKING
+
+from actcd.files.errors import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -45,7 +50,8 @@ def sync_path(path: str | Path) -> None:
     """Make the file at *path* durable, or the names in a folder. Raises OSError."""
     descriptor = os.open(path, os.O_RDONLY)
     try:
-        full_sync(descriptor)
+        with naming(path):
+            full_sync(descriptor)
     finally:
         os.close(descriptor)
 

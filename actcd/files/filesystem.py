@@ -1,14 +1,15 @@
 """File access for the log and for snapshots: an interface and its POSIX implementation.
 
-It provides folders, files and locks, and does not interpret their contents. All errors are OSErrors, except for
-FileLocked. Tests use a disk in memory (tests/support/memory_filesystem.py), which passes the same tests as the
-implementation here (tests/contracts/test_filesystem.py).
+It provides folders, files and locks, and does not interpret their contents. All errors are OSErrors that name their
+file, except for FileLocked. Tests use a disk in memory (tests/support/memory_filesystem.py), which passes the same
+tests as the implementation here (tests/contracts/test_filesystem.py).
 """
 
 from __future__ import annotations
 
 import errno
 import fcntl
+import fnmatch
 import os
 import struct
 import sys
@@ -17,13 +18,16 @@ from typing import TYPE_CHECKING, Protocol
 
 from actcd.files import btrfs_quota
 from actcd.files.datasync import datasync, sync_path
-from actcd.files.errors import DISK_FULL_ERRNOS, FileLocked
+from actcd.files.errors import DISK_FULL_ERRNOS, FileLocked, add_name, naming
 from actcd.files.piecewise_delete import delete_in_pieces
 from actcd.files.preallocation import preallocate
 from actcd.override import override
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
     from pathlib import Path
+
+    from actcd.files.held_folder import HeldFolder
 
 _FOLDER_MODE = 0o700
 _FILE_MODE = 0o600
@@ -139,6 +143,23 @@ def free_bytes(folder: Path) -> int:
     return disk_bytes if quota_bytes is None else min(disk_bytes, quota_bytes)
 
 
+def files_in(folder: Path, pattern: str) -> list[Path]:
+    """Return the matching entries of *folder*, sorted; none if it is missing. Path.glob() would hide other errors."""
+    try:
+        return sorted(folder / name for name in fnmatch.filter(os.listdir(folder), pattern))  # noqa: PTH208
+    except (FileNotFoundError, NotADirectoryError):
+        return []
+
+
+def exists(path: Path) -> bool:
+    """Return whether *path* exists. Since Python 3.14, Path.exists() returns False for a failing disk."""
+    try:
+        path.stat()
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    return True
+
+
 class PosixFile(File):
     """A file of the operating system."""
 
@@ -155,18 +176,19 @@ class PosixFile(File):
 
     @override
     def size(self) -> int:
-        return os.fstat(self._descriptor).st_size
+        with naming(self._path):
+            return os.fstat(self._descriptor).st_size
 
     @override
     def read_at(self, offset: int, size: int) -> bytes:
-        data = os.pread(self._descriptor, size, offset)
-        if len(data) == size:
-            return data
-        parts = [data]
-        while data:
-            offset, size = offset + len(data), size - len(data)
-            data = os.pread(self._descriptor, size, offset)
-            parts.append(data)
+        parts = []
+        try:
+            while size and (data := os.pread(self._descriptor, size, offset)):
+                parts.append(data)
+                offset, size = offset + len(data), size - len(data)
+        except OSError as error:
+            add_name(error, self._path)
+            raise
         return b"".join(parts)
 
     @override
@@ -176,12 +198,14 @@ class PosixFile(File):
             while written < len(data):
                 written += os.pwrite(self._descriptor, memoryview(data)[written:], offset + written)
         except OSError as error:
+            add_name(error, self._path)
             self._quotas.note(self._path, error)
             raise
 
     @override
     def truncate(self, size: int) -> None:
-        os.ftruncate(self._descriptor, size)
+        with naming(self._path):
+            os.ftruncate(self._descriptor, size)
 
     @override
     def preallocate(self, size: int) -> bool:
@@ -189,14 +213,16 @@ class PosixFile(File):
         try:
             return preallocate(self._descriptor, size)
         except OSError as error:
+            add_name(error, self._path)
             if error.errno in DISK_FULL_ERRNOS:
-                os.ftruncate(self._descriptor, before)  # after a failure, ext4 keeps the space that it has reserved
+                self.truncate(before)  # after a failure, ext4 keeps the space that it has reserved
             self._quotas.note(self._path, error)
             raise
 
     @override
     def fdatasync(self) -> None:
-        datasync(self._descriptor)
+        with naming(self._path):
+            datasync(self._descriptor)
 
     @override
     def lock(self) -> None:
@@ -215,6 +241,7 @@ class PosixFile(File):
         except OSError as error:
             if error.errno in {errno.EAGAIN, errno.EACCES}:
                 return False
+            add_name(error, self._path)
             raise
         return True
 
@@ -244,8 +271,14 @@ class PosixFileSystem(FileSystem):
 
     file: type[PosixFile] = PosixFile
 
-    def __init__(self) -> None:
+    def __init__(self, held: Sequence[HeldFolder] = ()) -> None:
+        """Once one of the *held* folders is replaced, files are no longer opened for writing, renamed or removed."""
         self._quotas = Quotas()
+        self._held = held
+
+    def _expect_in_place(self) -> None:
+        for folder in self._held:
+            folder.expect_in_place()
 
     @override
     def make_folder(self, folder: Path) -> None:
@@ -259,7 +292,7 @@ class PosixFileSystem(FileSystem):
 
     @override
     def exists(self, path: Path) -> bool:
-        return path.exists()
+        return exists(path)
 
     @override
     def list(self, folder: Path) -> list[str]:
@@ -267,12 +300,14 @@ class PosixFileSystem(FileSystem):
 
     @override
     def create(self, path: Path) -> PosixFile:
+        self._expect_in_place()
         return self.file(
             path, os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, _FILE_MODE), self._quotas
         )
 
     @override
     def open(self, path: Path) -> PosixFile:
+        self._expect_in_place()
         return self.file(path, os.open(path, os.O_RDWR | os.O_CLOEXEC), self._quotas)
 
     @override
@@ -281,14 +316,17 @@ class PosixFileSystem(FileSystem):
 
     @override
     def rename(self, old: Path, new: Path) -> None:
+        self._expect_in_place()
         old.rename(new)
 
     @override
     def remove(self, path: Path) -> None:
+        self._expect_in_place()
         path.unlink()
 
     @override
     def remove_in_pieces(self, path: Path) -> None:
+        self._expect_in_place()
         delete_in_pieces(path)
 
     @override
@@ -297,6 +335,7 @@ class PosixFileSystem(FileSystem):
 
     @override
     def free_bytes(self, folder: Path) -> int:
+        self._expect_in_place()
         return self._quotas.left_bytes(folder)
 
 

@@ -15,7 +15,7 @@ from functools import cache
 from tempfile import TemporaryFile
 from typing import TYPE_CHECKING
 
-from actcd.files.errors import finds_space
+from actcd.files.errors import finds_space, naming
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -47,7 +47,7 @@ def can_allocate(folder: Path, size: int, files_count: int) -> bool:
     """Return False if the disk of *folder*, or a quota, refuses that many files of *size* bytes in total."""
 
     def allocate() -> None:
-        with ExitStack() as stack:
+        with naming(folder), ExitStack() as stack:
             files = [stack.enter_context(TemporaryFile(dir=folder)) for _ in range(files_count)]
             preallocate(files[0].fileno(), size)
 

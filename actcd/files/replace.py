@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, BinaryIO
 
-from actcd.files.datasync import full_sync, sync_folder_if_possible
+from actcd.files.datasync import sync_folder_if_possible
+from actcd.files.streams import new_file
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -14,24 +16,19 @@ if TYPE_CHECKING:
 
 
 def put_in_place(part: Path, path: Path, rename: Callable[[Path, Path], object] | None = None) -> None:
-    """Sync the complete file *part*, rename it to *path*, and sync that folder."""
-    with _reopen(part) as file:
-        full_sync(file.fileno())
+    """Rename *part*, which is complete and synced, to *path*, and sync that folder."""
     (rename or os.replace)(part, path)
     sync_folder_if_possible(path.parent)
 
 
-def _reopen(part: Path) -> BinaryIO:
-    """Open a new file for writing, which a sync needs on Windows, even if the umask has denied that to its owner."""
+def rename_to_new(part: Path, path: Path) -> None:
+    """Give the file *part* the name *path*, unless that exists. The caller removes *part* if it remains."""
     try:
-        return part.open("r+b")
-    except PermissionError:
-        mode = part.stat().st_mode
-        part.chmod(0o600)
-        try:
-            return part.open("r+b")
-        finally:
-            part.chmod(mode)
+        os.link(part, path)
+    except OSError:  # many SMB and FUSE mounts have no hard links
+        if path.exists() or path.is_symlink():
+            raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), str(path)) from None
+        part.rename(path)
 
 
 @contextmanager
@@ -43,12 +40,12 @@ def replacing(
 ) -> Iterator[BinaryIO]:
     """Provide a new file with the mode 0600, which takes the place of *path* unless the block fails.
 
-    *part* is its name until then.
+    *part* is its name until then. The default suits a folder that this process has locked; elsewhere, use Unfinished.
     """
     part = part or path.with_name(f"{path.name}.part")
     part.unlink(missing_ok=True)  # left by a crash
     try:
-        with open(part, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        with new_file(part) as file:
             yield file
         put_in_place(part, path, rename)
     finally:

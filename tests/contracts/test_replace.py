@@ -4,13 +4,13 @@ import os
 
 import pytest
 
-from actcd.files import replace
+from actcd.files import replace, streams
 
 
 def test_the_content_is_synced_before_the_rename_and_the_folder_after_it(tmp_path, monkeypatch):
     path, steps = tmp_path / "file", []
     (tmp_path / "file.part").write_text("left by a crash")
-    monkeypatch.setattr(replace, "full_sync", lambda file: steps.append((os.pread(file, 99, 0), path.exists())))
+    monkeypatch.setattr(streams, "full_sync", lambda file: steps.append((os.pread(file, 99, 0), path.exists())))
     monkeypatch.setattr(replace, "sync_folder_if_possible", lambda folder: steps.append((folder, path.exists())))
     with replace.replacing(path) as file:
         file.write(b"new")

@@ -1,0 +1,110 @@
+"""Checksums in memory, for a file that is read again after it was written or verified.
+
+The kernel may drop a file's pages at any time, and a failing disk may then return other bytes.
+"""
+
+from __future__ import annotations
+
+import errno
+import io
+import os
+import tempfile
+from array import array
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import google_crc32c
+
+from actcd.files.filesystem import PosixFile
+
+if TYPE_CHECKING:
+    from actcd.files.filesystem import File
+
+BLOCK_BYTES: Final = 16 << 10
+
+
+def changed_on_disk(path: str | Path) -> OSError:
+    return OSError(errno.EIO, "the disk returns other bytes than before", str(path))
+
+
+class Checksums:
+    """A checksum for each block of the open *file*. Used by one thread at a time."""
+
+    def __init__(self, file: File, path: Path) -> None:
+        self._file = file
+        self._path = path
+        self._sums = array("I")
+        self.size_bytes = 0
+        self._start, self._blocks = 0, b""
+        """The blocks that were read last."""
+
+    def add(self, data: bytes) -> None:
+        """Record the file's next bytes."""
+        first_end = -self.size_bytes % BLOCK_BYTES
+        if first_end:
+            self._sums[-1] = google_crc32c.extend(self._sums[-1], data[:first_end])
+        self._sums += _sums_of(data[first_end:])
+        self.size_bytes += len(data)
+
+    def read_at(self, offset: int, size: int) -> bytes:
+        """Return *size* of the recorded bytes, or fewer at their end. Raises OSError."""
+        end = min(offset + size, self.size_bytes)
+        if offset >= end:
+            return b""
+        if offset < self._start or end > self._start + len(self._blocks):
+            first, stop = offset // BLOCK_BYTES, -(-end // BLOCK_BYTES)
+            start = first * BLOCK_BYTES
+            blocks = self._file.read_at(start, min(stop * BLOCK_BYTES, self.size_bytes) - start)
+            if _sums_of(blocks) != self._sums[first:stop]:
+                raise changed_on_disk(self._path)
+            self._start, self._blocks = start, blocks
+        return self._blocks[offset - self._start : end - self._start]
+
+
+def _sums_of(data: bytes) -> array[int]:
+    return array("I", [google_crc32c.value(data[at : at + BLOCK_BYTES]) for at in range(0, len(data), BLOCK_BYTES)])
+
+
+class ScratchFile(io.RawIOBase):
+    """A temporary file whose reads return what was appended, or raise OSError. Used by one thread at a time.
+
+    It has no name, so it disappears however the process ends. Errors name its folder.
+    """
+
+    def __init__(self, folder: str | Path = "") -> None:
+        self._temporary: Any = io.BytesIO()  # for close(), if no file can be created
+        folder = Path(folder or tempfile.gettempdir())
+        self._temporary = tempfile.TemporaryFile(dir=folder, buffering=0)  # noqa: SIM115 - until close()
+        self._file = PosixFile(folder, self._temporary.fileno())
+        self._checksums = Checksums(self._file, folder)
+        self._position = 0
+        self.failure: OSError | None = None
+        """The error of a read, for callers that pass this file to a library."""
+
+    def append(self, data: bytes) -> int:
+        """Write *data* at the end, and return its offset. After an OSError, it can be called again."""
+        offset = self._checksums.size_bytes
+        self._file.write_at(offset, data)
+        self._checksums.add(data)
+        return offset
+
+    def read_at(self, offset: int, size: int) -> bytes:
+        try:
+            return self._checksums.read_at(offset, size)
+        except OSError as error:
+            self.failure = OSError(error.errno, error.strerror, error.filename)
+            raise
+
+    def readinto(self, buffer: Any, /) -> int:
+        data = self.read_at(self._position, len(buffer))
+        buffer[: len(data)] = data
+        self._position += len(data)
+        return len(data)
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET, /) -> int:
+        self._position = offset + (0, self._position, self._checksums.size_bytes)[whence]
+        return self._position
+
+    def close(self) -> None:
+        self._temporary.close()
+        super().close()
