@@ -56,4 +56,4 @@ def failure(file: str, error: OSError) -> DiskFull | WalFailed:
     """Return the error to raise for a failed operation on *file*."""
     if error.errno in DISK_FULL_ERRNOS:
         return DiskFull(file)
-    return WalFailed(file, str(error))
+    return WalFailed(str(error.filename or file), error.strerror or str(error))

@@ -70,7 +70,9 @@ def valid_snapshots(folder: Path, fs: FileSystem) -> set[tuple[Index, Term]]:
     try:
         for name in segment_names(folder, fs):
             with suppress(ValueError):
-                for kind, content in peek_records(_content(folder / str(name), fs), frozenset({STATE, SNAPSHOT})):
+                for kind, content in peek_records(
+                    segment_content(folder / str(name), fs), frozenset({STATE, SNAPSHOT})
+                ):
                     if kind == STATE:
                         # The commit index never decreases, but the last hard state may be incomplete after a power
                         # failure.
@@ -82,7 +84,7 @@ def valid_snapshots(folder: Path, fs: FileSystem) -> set[tuple[Index, Term]]:
     return {(snapshot.index, snapshot.term) for snapshot in snapshots if snapshot.index <= commit}
 
 
-def _content(path: Path, fs: FileSystem) -> bytes:
+def segment_content(path: Path, fs: FileSystem) -> bytes:
     file = fs.open(path)
     try:
         return read_written(file)

@@ -120,6 +120,11 @@ class Replayer:
         assert self.metadata is not None
         return Replay(self.metadata, self.hard_state, self.entries, self.torn)
 
+    def entries_up_to(self, index: Index, term: Term) -> list[Entry] | None:
+        """Return the entries up to this one; None unless they continue the start, which need not be a snapshot."""
+        is_continued = (self._found or self._term_at_index == self._term) and self._term_at(index) == term
+        return self.entries[: index - self._index] if is_continued else None
+
     def _check_head(self, name: str, record: Record, position: int) -> None:
         expected = (CRC, METADATA)[position]
         if record.kind != expected:

@@ -5,12 +5,11 @@
       options: {folder: /backup/actcd, every-s: 3600, keep-count: 24, keep-days: 30, only-on-leader: true}
 
 The files are those of `etcdctl snapshot save`, and are restored in the same way.  A snapshot is written under a
-temporary name, verified (its SHA-256, every page, every record), and then synced and renamed.
+temporary name, synced, verified (its SHA-256, every page, every record), and then renamed.
 """
 
 from __future__ import annotations
 
-import os
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,6 +20,7 @@ from actcd.extensions.backup_files import PART, Backup, backups_in, due_in_s, ex
 from actcd.files.owners import make_folder
 from actcd.files.piecewise_delete import delete_in_pieces
 from actcd.files.replace import put_in_place
+from actcd.files.streams import close_durably, create_file
 from actcd.override import override
 from actcd.proto.rpc_pb2 import SnapshotResponse
 from actcd.storage.bbolt.pages import BoltError
@@ -28,8 +28,6 @@ from actcd.storage.bbolt.status import read_status
 
 RETRY_S = 60.0
 """Pause after a failed backup, unless the interval is shorter."""
-
-FILE_MODE = 0o600
 
 
 class Due:
@@ -113,11 +111,11 @@ class BackupActor(ExtensionActor):
             return  # SoftState reports when this member becomes the leader
         self._began_s, self._taken_s = self.node.clock.monotonic_s(), self.node.clock.wall_s()
         try:
-            descriptor = os.open(self._part, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, FILE_MODE)
+            self._part.unlink(missing_ok=True)
+            self._file = create_file(self._part)
         except OSError as error:
             self._fail(str(error))
             return
-        self._file = os.fdopen(descriptor, "wb")
         self._stream = self.node.snapshot()
 
     def _write(self, message: bytes) -> None:
@@ -134,7 +132,7 @@ class BackupActor(ExtensionActor):
             self._fail(ended.status.message)
             return
         try:
-            self._file.close()
+            close_durably(self._file)
             status = read_status(self._part)
             newest = self._named(status.revision)
             put_in_place(self._part, newest.path)

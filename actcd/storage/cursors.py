@@ -11,6 +11,7 @@ from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 from weakref import WeakValueDictionary
 
+from actcd.storage.leveldb_scans import LAST_KEY, ended_early
 from actcd.storage.row_file import RowFile
 
 if TYPE_CHECKING:
@@ -55,6 +56,8 @@ class Cursor:
                 if size_bytes >= BLOCK_BYTES:
                     break
             if not block:
+                if copy.next_key <= LAST_KEY:
+                    ended_early()
                 self.rows = copy
                 return
         copy.append(block)

@@ -7,9 +7,8 @@ No LevelDB snapshot is ever used. While one is open, a compaction of LevelDB 1.2
 deleted value to two different tables. If a later compaction drops only the deletion, the value is back. An iterator
 also shows the database at one point in time, and keeps files instead of old versions.
 
-LevelDB's iterators skip unreadable blocks, and report the error only with the next key that they find. The last row of
-the database follows all others, so that there is always a next key. Iterators also step over each deleted row until a
-merge drops it. So another row ends the live rows, and the history is merged when a compaction has deleted much of it.
+Iterators step over each deleted row until a merge drops it. So a row ends the live rows, and the history is merged when
+a compaction has deleted much of it.
 """
 
 from __future__ import annotations
@@ -28,7 +27,10 @@ from actcd.files.filesystem import DISK
 from actcd.storage import plyvel
 from actcd.storage.force_compaction import compaction_markers
 from actcd.storage.hard_links import HardLinks
+from actcd.storage.leveldb_errors import store_error, store_errors
+from actcd.storage.leveldb_files import logs_in
 from actcd.storage.leveldb_opening import ReopeningWriter
+from actcd.storage.leveldb_scans import LAST_KEY, keys_between
 from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, SPARE_BYTES_MIN
 from actcd.storage.listing import TABLE_SUFFIX
 from actcd.storage.original_files import OriginalFiles
@@ -45,7 +47,6 @@ from actcd.storage.records.manifest import (
     decode_rows,
 )
 from actcd.storage.records.places import place_of_key
-from actcd.storage.records.segment import DamagedRecord
 from actcd.storage.schema import StorageError, check_layout
 from actcd.storage.split_keys import delete_split_keys
 
@@ -61,8 +62,6 @@ _MERGED_MAX_BYTES: Final = 26 << 20
 """Maximum size of a merge below LevelDB's level 0: a table and the ten to twelve overlapping ones of the next level."""
 
 _FIRST_KEY: Final = b""
-_LAST_KEY: Final = b"\xff"
-"""Key of the row that ends every scan."""
 _LIVE_END_KEY: Final = after(CURRENT)
 """Key of the row that ends scans of live rows."""
 _MARKERS_PER_MERGE: Final = 256
@@ -104,6 +103,8 @@ class LevelDbBackend(ReopeningWriter):
         """Check the layout, and open the record log. Raises StorageError, OSError or DamagedRecord."""
         self.log = RecordLog(self._directory / RECORDS_FOLDER, [], durable=self._durable)
         check_layout(self, str(self._directory))
+        if self.get(LAST_KEY) is None:
+            self.write([(_LIVE_END_KEY, b""), (LAST_KEY, b"")])
         if needs_check(self):
             delete_split_keys(self._source)
         rows = decode_rows(list(self.scan_values(MANIFEST, MANIFEST_END)), list(self.scan_values(GARBAGE, GARBAGE_END)))
@@ -115,8 +116,6 @@ class LevelDbBackend(ReopeningWriter):
                 segment.dead = garbage.get(segment, Garbage())
                 self.write(segment.row().encode().items())
         self.sync()  # makes the name of the record log's folder durable
-        if self.get(_LAST_KEY) is None:
-            self.write([(_LIVE_END_KEY, b""), (_LAST_KEY, b"")])
 
     def accept(self) -> None:
         """Confirm the start: drop the files kept for undoing it, and record files that the manifest does not name."""
@@ -139,10 +138,7 @@ class LevelDbBackend(ReopeningWriter):
 
     def _row_keys(self, start: bytes, stop: bytes) -> Iterator[bytes]:
         """Return the keys of LevelDB's rows as they are now."""
-        keys: Iterator[bytes] = self._source.iterator(
-            start=start, stop=stop, include_value=False, fill_cache=False, verify_checksums=True
-        )
-        return keys
+        return keys_between(self._source, start, stop)
 
     def live_row(self, at: bytes) -> bytes:
         """Return the live row that refers to the record *at*."""
@@ -160,7 +156,7 @@ class LevelDbBackend(ReopeningWriter):
             self._has_old_records = False
             self._delete_rows(self._row_keys(_FIRST_KEY, LAYOUT))
             self._delete_rows(self._row_keys(after(LAYOUT), _LIVE_END_KEY))
-            self._delete_rows(self._row_keys(_LIVE_END_KEY + b"\x00", _LAST_KEY))
+            self._delete_rows(self._row_keys(_LIVE_END_KEY + b"\x00", LAST_KEY))
 
     def size_bytes(self) -> int:
         """Return the total size of the files with data, without those that only our hard links keep."""
@@ -263,6 +259,8 @@ class LevelDbBackend(ReopeningWriter):
                 self.log.retire([made])
                 raise
             self.log.replace(run, made)
+        if self._has_room(SPARE_BYTES_MIN):  # if LevelDB's log is lost, its tables must name no deleted file
+            self._write_tables()
         self.sync()
         self.log.retire(run)
         self._delete_rows(used_marks, pace)
@@ -270,12 +268,14 @@ class LevelDbBackend(ReopeningWriter):
 
     def purge_obsolete_files(self) -> None:
         """Free the blocks of files that LevelDB has deleted."""
+        self._folder.expect_in_place()
         self._hard_links.update()
 
     def collect_garbage(self) -> None:
         """Clean a part of the record log, drop deleted history rows, and keep LevelDB's own files short."""
         if self.has_failed or self.wants_renewal:  # reopen() would have to wait
             return
+        self._folder.expect_in_place()
         with self._writing:
             dying, self._dying = self._dying, set()
             unmerged_count = self._unmerged_count
@@ -306,12 +306,14 @@ class LevelDbBackend(ReopeningWriter):
             self._original.restore()
             self._original = None
         elif self._source is not None:
-            self.log.close()
-            with suppress(OSError, plyvel.Error):  # then the next start reads the log
-                if not self._source.closed and self._files.size_bytes(".log") > _REPLAYED_BYTES_MAX:
+            with suppress(OSError, plyvel.Error):  # then the next start reads the log, and deletes obsolete files
+                self._folder.expect_in_place()
+                self._hard_links.clear()
+                self.log.close()
+                is_log_short = bool(logs_in(self._directory)) and self._files.size_bytes(".log") <= _REPLAYED_BYTES_MAX
+                if not (self._source.closed or is_log_short):
                     self._source.compact_range(start=BEHIND_LAST_KEY, stop=BEHIND_LAST_KEY)
             self._close_database()
-            self._hard_links.clear()
 
 
 def open_leveldb(
@@ -328,11 +330,11 @@ def open_leveldb(
     try:
         backend = LevelDbBackend(directory, original, make_room, durable=durable)
     except plyvel.Error as error:
-        reason = b" ".join(error.args).decode(errors="replace")
-        if "LOCK" not in reason:  # with that error, the files belong to another process
+        failure = store_error(error, directory)
+        if "LOCK" not in str(error):  # with that error, the files belong to another process
             original.restore()
         original.close()
-        raise StorageError(f"the store in {directory} cannot be opened: {reason}") from error
+        raise failure from failure.__cause__
     except StorageError:
         original.restore()
         raise
@@ -340,16 +342,13 @@ def open_leveldb(
         original.close()
         raise
     try:
-        backend.load()
+        with store_errors(directory):
+            backend.load()
+        if not on_trial:
+            backend.accept()
     except (StorageError, OSError):
         backend.close()
         raise
-    except (plyvel.Error, DamagedRecord) as error:
-        backend.close()
-        advice = "" if isinstance(error, DamagedRecord) else "; restore it from a snapshot"
-        raise StorageError(f"the store in {directory} is damaged: {error}{advice}") from error
-    if not on_trial:
-        backend.accept()
     return backend
 
 

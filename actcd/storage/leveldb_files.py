@@ -14,7 +14,9 @@ from typing import TYPE_CHECKING, BinaryIO, Final
 
 import google_crc32c
 
-from actcd.core.wire.varint import read_varint
+from actcd.core.wire.varint import read_varint, varint
+from actcd.files.filesystem import files_in
+from actcd.files.streams import open_file
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -29,7 +31,10 @@ _FULL, _FIRST, _MIDDLE, _LAST = 1, 2, 3, 4
 _MASK_DELTA: Final = 0xA282EAD8
 _HEADER: Final = Struct("<IHB")
 
+_LAST_LEVEL: Final = 6
 _LOG_NUMBER: Final = 2
+_NEXT_FILE: Final = 3
+_LAST_SEQUENCE: Final = 4
 _MERGE_POSITION: Final = 5
 _DELETED_TABLE: Final = 6
 _NEW_TABLE: Final = 7
@@ -72,7 +77,7 @@ class LiveFiles:
 
 def logs_in(directory: Path) -> list[Path]:
     """Return the logs, the oldest first."""
-    return sorted((path for path in directory.glob("*.log") if path.stem.isdigit()), key=lambda path: int(path.stem))
+    return sorted([path for path in files_in(directory, "*.log") if path.stem.isdigit()], key=lambda it: int(it.stem))
 
 
 def intact_records(log: bytes) -> Iterator[tuple[bytes, int]]:
@@ -90,7 +95,7 @@ def _read_records(file: BinaryIO) -> Iterator[tuple[bytes, int]]:
             end = at + _HEADER_SIZE_BYTES + size
             if end > len(block) or kind not in ((_MIDDLE, _LAST) if fragments else (_FULL, _FIRST)):
                 return
-            if _masked(google_crc32c.value(block[at + _HEADER_SIZE_BYTES - 1 : end])) != crc:
+            if masked(google_crc32c.value(block[at + _HEADER_SIZE_BYTES - 1 : end])) != crc:
                 return
             fragments.append(block[at + _HEADER_SIZE_BYTES : end])
             at = end
@@ -107,7 +112,7 @@ def as_log(record: bytes) -> bytes:
     for at in range(0, len(record), size):
         fragment, is_last = record[at : at + size], at + size >= len(record)
         kind = (_LAST if is_last else _MIDDLE) if at else (_FULL if is_last else _FIRST)
-        crc = _masked(google_crc32c.value(bytes([kind]) + fragment))
+        crc = masked(google_crc32c.value(bytes([kind]) + fragment))
         blocks.append(_HEADER.pack(crc, len(fragment), kind) + fragment)
     return b"".join(blocks)
 
@@ -118,12 +123,22 @@ def live_files(manifest: Path) -> tuple[LiveFiles, LiveFiles]:
     The memory needed depends on the number of live tables, not on the length of the file.
     """
     before, after, last = LiveFiles(), LiveFiles(), b""
-    with manifest.open("rb") as file:
+    with open_file(manifest) as file:
         for record, _ in _read_records(file):
             before.apply(last)
             last = record
     after.apply(before.record() + last)
     return before, after
+
+
+def manifest_of(table_numbers: range, table_bytes: int) -> bytes:
+    """Return the MANIFEST of a database with these tables in its last level, where LevelDB never merges them."""
+    fields = [bytes([_LOG_NUMBER, 0, _LAST_SEQUENCE, 0, _NEXT_FILE]) + varint(table_numbers.stop)]
+    for number in table_numbers:
+        key = number.to_bytes(4, "big") + bytes(8)  # with a sequence number
+        bounds = 2 * (varint(len(key)) + key)
+        fields.append(bytes([_NEW_TABLE, _LAST_LEVEL]) + varint(number) + varint(table_bytes) + bounds)
+    return as_log(b"".join(fields))
 
 
 def _numbers(record: bytes, at: int, parts: str) -> tuple[list[int], int]:
@@ -138,6 +153,6 @@ def _numbers(record: bytes, at: int, parts: str) -> tuple[list[int], int]:
     return numbers, at
 
 
-def _masked(crc: int) -> int:
+def masked(crc: int) -> int:
     """Return *crc* as stored by LevelDB: rotated and shifted, because CRCs of data that contains CRCs are weak."""
     return ((crc >> 15 | crc << 17) + _MASK_DELTA) & 0xFFFFFFFF

@@ -10,16 +10,22 @@ from functools import partial
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, LAYOUT, after
 from actcd.files.datasync import sync_path
 from actcd.files.errors import finds_space
+from actcd.files.filesystem import files_in
+from actcd.files.held_folder import HeldFolder
 from actcd.files.preallocation import can_allocate
 from actcd.storage import plyvel
 from actcd.storage.bookkeeping import Bookkeeping
 from actcd.storage.cursors import Cursors
+from actcd.storage.leveldb_mappings import use_up_mappings
 from actcd.storage.leveldb_reader import LevelDbSnapshot
 from actcd.storage.leveldb_repair import repair
+from actcd.storage.leveldb_scans import LAST_KEY
 from actcd.storage.leveldb_writer import LevelDbWriter, disk_full, is_disk_full
 from actcd.storage.listing import Listing
+from actcd.storage.schema import StorageError
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -29,10 +35,10 @@ if TYPE_CHECKING:
 
 WRITE_BUFFER_SIZE_BYTES: Final = 16 << 20
 """Size of LevelDB's table in memory. It also limits the log that is read when the store is opened after a crash."""
-BLOCK_CACHE_SIZE_BYTES: Final = 32 << 20
+BLOCK_CACHE_SIZE_BYTES: Final = 8 << 20
 BLOCK_SIZE_BYTES: Final = 2 << 10
-"""Size of a table's blocks: half of LevelDB's default. LevelDB does not cache blocks of mapped tables, so each lookup
-verifies a whole block."""
+"""Size of a table's blocks: half of LevelDB's default. A lookup that misses the cache reads and verifies a whole
+block."""
 BLOOM_FILTER_BITS_PER_KEY: Final = 10
 """These bits give one false positive in a hundred, so that most puts of new keys read no table."""
 OPEN_FILES_MAX: Final = 512
@@ -53,7 +59,8 @@ class ReopeningWriter(LevelDbWriter):
     """Opens and writes the database in *directory*."""
 
     def __init__(self, directory: Path, make_room: Callable[[], None], *, durable: bool) -> None:
-        super().__init__(_open_database(directory, durable=durable), directory, make_room, durable=durable)
+        folder = HeldFolder(directory)
+        super().__init__(_open_database(folder, durable=durable), folder, make_room, durable=durable)
         self._files = Listing(directory)
         self._cursors = Cursors(directory, self._gate)
         self._bookkeeping = Bookkeeping(directory)
@@ -135,12 +142,19 @@ class ReopeningWriter(LevelDbWriter):
         """Close and open LevelDB. If another program has taken the space, block all reads until there is some."""
         if self._cursors.need_copies(self._writes_count):
             return
+        written = self._description()
         self._source.close()
         while not finds_space(self._open_again):
             self.has_failed = True
             if self._is_cancelled:
                 raise disk_full(self._directory)
             sleep(_REOPEN_PAUSE_S)
+        if self._source.get(LAST_KEY) is None or self._description() != written:
+            self._is_cancelled = self.has_failed = True  # a later applied index would hide the loss from the next start
+            raise StorageError(
+                f"the disk has lost writes to LevelDB's log in {self._directory}. Start this member again: it then "
+                "repeats them from the write-ahead log"
+            )
         for batch in self._unwritten:
             batch.move(self._source.write_batch())
         self._cursors.renew(self._iterator)
@@ -148,30 +162,37 @@ class ReopeningWriter(LevelDbWriter):
         self.openings_count += 1
         self.has_failed = False
 
+    def _description(self) -> tuple[bytes | None, list[tuple[bytes, bytes]]]:
+        """Return the applied index and the manifest of the record log. Each batch that matters changes one of them."""
+        return self.get(APPLIED_INDEX), list(self.scan_rows(LAYOUT, after(LAYOUT)))
+
     def _open_again(self) -> None:
-        folder = self._directory
+        self._folder.expect_in_place()
         try:
-            self._source = _open_database(folder, durable=self._durable, is_clean=not self.has_failed)
+            self._source = _open_database(self._folder, durable=self._durable, is_clean=not self.has_failed)
         except plyvel.IOError as error:
             if not is_disk_full(error):
                 raise
-            raise disk_full(folder) from error
+            raise disk_full(self._directory) from error
 
     def _close_database(self) -> None:
         """Close LevelDB, and drop all of its objects: freeing them at the interpreter's exit can raise an error."""
         self._source.close()
         self._source = None
+        self._folder.close()
         self._cursors.renew(lambda: None)
         while self._unwritten:
             self._unwritten.pop().release()
 
 
-def _open_database(directory: Path, *, durable: bool, is_clean: bool = False) -> plyvel.DB:
+def _open_database(folder: HeldFolder, *, durable: bool, is_clean: bool = False) -> plyvel.DB:
     """Open LevelDB. Unless it was just closed and *is_clean*, first repair what a power loss or full disk has torn."""
+    directory = folder.path
+    use_up_mappings(directory.parent)
     if not is_clean:
         repair(directory)
     database = plyvel.DB(
-        str(directory),
+        folder.lasting_path(),  # its merges create and delete files at any time
         create_if_missing=not is_clean,
         paranoid_checks=True,
         write_buffer_size=WRITE_BUFFER_SIZE_BYTES,
@@ -185,7 +206,7 @@ def _open_database(directory: Path, *, durable: bool, is_clean: bool = False) ->
         # When LevelDB opens, it writes the contents of its logs to synced tables, but does not sync their names or that
         # of the directory, nor the list of tables of a new database. CURRENT must be durable before the next log.
         try:
-            for path in [directory] if is_clean else [*directory.glob("MANIFEST-*"), directory, directory.parent]:
+            for path in [directory] if is_clean else [*files_in(directory, "MANIFEST-*"), directory, directory.parent]:
                 sync_path(path)
         except OSError:
             database.close()

@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING, Any, Final
 from actcd.core.mvcc.key_encoding import DEAD, RECORDS, after
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, tagged
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
+from actcd.storage.leveldb_scans import LAST_KEY, ended_early, keys_between, rows_backwards, rows_between
 from actcd.storage.records.places import as_place, place_of_key
-from actcd.storage.records.segment import DamagedRecord
+from actcd.storage.schema import VERSION_KEY, DamagedRecord
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -94,26 +95,15 @@ class LevelDbReader:
         """Return the keys in order."""
         if start[:1] == RECORDS:
             return scan_record_keys(self, self.log_start, start, stop, reverse=reverse)
-        # LevelDB reads the values nevertheless, but does not cache them, which leaves the cache to reads that need
-        # values.
-        found: Iterator[bytes] = self._source.iterator(
-            start=start, stop=stop, reverse=reverse, include_value=False, fill_cache=False, verify_checksums=True
-        )
-        return found
+        return _keys(rows_backwards(self._source, start, stop)) if reverse else keys_between(self._source, start, stop)
 
     def scan_values(self, start: bytes, stop: bytes) -> Iterator[bytes]:
         """Return the values in the order of their keys."""
-        if start[:1] == RECORDS:
-            return _values(self.scan(start, stop))
-        found: Iterator[bytes] = self._source.iterator(start=start, stop=stop, include_key=False, verify_checksums=True)
-        return found
+        return _values(self.scan(start, stop))
 
     def scan_rows(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         """Return rows of LevelDB with any prefix. They are read from its tables during the iteration."""
-        found: Iterator[tuple[bytes, bytes]] = self._source.iterator(
-            start=start, stop=stop, reverse=reverse, verify_checksums=True
-        )
-        return found
+        return (rows_backwards if reverse else rows_between)(self._source, start, stop)
 
     def finder(self) -> Find:
         """Return a function that finds the last key of a range."""
@@ -185,6 +175,8 @@ class LevelDbSnapshot:
         rows = self._cursor.rows
         rows.seek(start)
         found: tuple[bytes, bytes] | None = next(rows, None)
+        if found is None and start <= LAST_KEY:
+            ended_early()
         if found is not None and found[0] != start:
             self._gaps[key[:1]] = key, found[0]
         return found
@@ -238,21 +230,22 @@ class LevelDbSnapshot:
         It reads only one beyond *stop*, because many deleted ones may follow.
         """
         some: list[Any] = []
+        end = min(stop, LAST_KEY)
         with self._gate, self._moving:
             first = self._first_from(start)
-            if first is None or first[0] >= stop:
+            if first is None or first[0] >= end:
                 return some, stop
             some.append(first)
             keys_bytes = len(first[0])
             for item in self._cursor.rows:
                 key: bytes = item[0]
-                if key >= stop:
-                    break
+                if key >= end:
+                    return some, stop
                 some.append(item)
                 keys_bytes += len(key)
                 if len(some) >= _ROWS_AT_A_TIME or keys_bytes >= _KEYS_BYTES_AT_A_TIME:
                     return some, key + b"\x00"
-        return some, stop
+        return ended_early()
 
     def _row_before(self, stop: bytes) -> tuple[bytes, bytes] | None:
         with self._gate, self._moving:
@@ -261,7 +254,10 @@ class LevelDbSnapshot:
                 return known
             rows = self._cursor.rows
             rows.seek(stop)
-            self._before, self._gap_end = next(iter(rows.prev, None), None), stop
+            before = next(iter(rows.prev, None), None)
+            if before is None and stop > VERSION_KEY:
+                ended_early()
+            self._before, self._gap_end = before, stop
             if self._before == known:
                 rows.seek(stop)
                 self._gap_end = next(rows, (stop,))[0]

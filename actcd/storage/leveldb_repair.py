@@ -24,7 +24,10 @@ from io import BytesIO
 from typing import TYPE_CHECKING, BinaryIO, Final, NamedTuple
 
 from actcd.files.datasync import full_sync, sync_path
+from actcd.files.errors import naming
+from actcd.files.filesystem import exists, files_in
 from actcd.files.replace import replacing
+from actcd.files.streams import read_file
 from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, as_log, intact_records, live_files, logs_in
 from actcd.storage.schema import DamagedStore, StorageError
 
@@ -50,25 +53,24 @@ def repair(directory: Path) -> None:
     LevelDB would create a new database without CURRENT, and delete the tables that a short MANIFEST does not name.
     """
     current = directory / "CURRENT"
-    if not current.exists():
+    if not exists(current):
         if _has_data(directory):
-            raise _damaged(current, "is missing")
+            raise damaged(current, "is missing")
         return
-    name = current.read_bytes()
+    name = read_file(current)
     if not (name.startswith(b"MANIFEST-") and name[9:-1].isdigit() and name.endswith(b"\n")):
-        raise _damaged(current, "does not name a MANIFEST")
+        raise damaged(current, "does not name a MANIFEST")
     named = directory / name[:-1].decode()
     if named.name == _FIRST_MANIFEST and not _has_data(directory):
         current.unlink()
         return
     manifest = _successor(named) or named
     files, is_torn = _checked_files(manifest)
-    if is_torn or manifest.stat().st_size > MANIFEST_BYTES_MAX:
+    # After a kill, a later MANIFEST may be only in the page cache, and its sync may have failed.
+    if is_torn or manifest != named or manifest.stat().st_size > MANIFEST_BYTES_MAX:
         sync_path(directory)  # after a kill, the names of its tables may be only in the page cache
         replace_file(manifest, BytesIO(as_log(files.record())))
     if manifest != named:
-        sync_path(manifest)  # after a kill, it may be only in the page cache
-        sync_path(directory)
         replace_file(current, BytesIO(f"{manifest.name}\n".encode()))
     cut_torn_logs(directory, files.log_number)
 
@@ -81,11 +83,11 @@ def replace_file(path: Path, content: BinaryIO) -> None:
 
 def _successor(manifest: Path) -> Path | None:
     """Return a later MANIFEST that is complete, and whose files all exist."""
-    for path in manifest.parent.glob("MANIFEST-*"):
+    for path in files_in(manifest.parent, "MANIFEST-*"):
         if path.name[9:].isdecimal() and int(path.name[9:]) > int(manifest.name[9:]):
             with suppress(StorageError):
                 files, _ = _checked_files(path)
-                if path.with_name(f"{files.log_number:06d}.log").exists():  # an incomplete one names no log
+                if exists(path.with_name(f"{files.log_number:06d}.log")):  # an incomplete one names no log
                     return path
     return None
 
@@ -96,9 +98,9 @@ def _checked_files(manifest: Path) -> tuple[LiveFiles, bool]:
     try:
         earlier, files = live_files(manifest)
     except FileNotFoundError:
-        raise _damaged(manifest, "is missing") from None
+        raise damaged(manifest, "is missing") from None
     except LookupError:
-        raise _damaged(manifest, "was not written by LevelDB") from None
+        raise damaged(manifest, "was not written by LevelDB") from None
     logs = [int(path.stem) for path in logs_in(directory)]
     fault = _table_fault(directory, files)
     if fault is not None:
@@ -106,7 +108,7 @@ def _checked_files(manifest: Path) -> tuple[LiveFiles, bool]:
         if files.log_number not in logs or _table_fault(directory, files) is not None:
             raise fault
     if files.log_number not in logs and files.log_number < max(logs, default=0) and _has_data(directory):
-        raise _damaged(manifest, "has lost its end, or the log that it names is missing")
+        raise damaged(manifest, "has lost its end, or the log that it names is missing")
     return files, fault is not None
 
 
@@ -120,7 +122,7 @@ def cut_torn_logs(directory: Path, first_number: int = 0) -> list[Cut]:
     is_whole = True
     for path in logs_in(directory):
         if int(path.stem) >= first_number:
-            log = path.read_bytes()
+            log = read_file(path)
             kept, sequence = _intact_prefix(log, sequence) if is_whole else (0, 0)
             is_whole = 0 < kept == len(log)
             if kept < len(log):
@@ -144,7 +146,8 @@ def _intact_prefix(log: bytes, sequence: int) -> tuple[int, int]:
 
 
 def _has_data(directory: Path) -> bool:
-    return any(path.stat().st_size for pattern in ("*.ldb", "*.log", "*/*.records") for path in directory.glob(pattern))
+    paths = (*files_in(directory, "*.ldb"), *logs_in(directory), *files_in(directory / "records", "*.records"))
+    return any(path.stat().st_size for path in paths)
 
 
 def _table_fault(directory: Path, files: LiveFiles) -> StorageError | None:
@@ -153,13 +156,13 @@ def _table_fault(directory: Path, files: LiveFiles) -> StorageError | None:
         try:
             found_bytes = path.stat().st_size
         except FileNotFoundError:
-            return _damaged(path, "is missing")
+            return damaged(path, "is missing")
         if found_bytes != size_bytes:
-            return _damaged(path, f"has {found_bytes} bytes instead of {size_bytes}")
+            return damaged(path, f"has {found_bytes} bytes instead of {size_bytes}")
     return None
 
 
-def _damaged(path: Path, fault: str) -> StorageError:
+def damaged(path: Path, fault: str) -> StorageError:
     return DamagedStore(
         f"the store in {path.parent} is damaged: {path.name} {fault}. Put the file back, remove this member from the "
         "cluster and add it again, or restore a snapshot"
@@ -169,7 +172,8 @@ def _damaged(path: Path, fault: str) -> StorageError:
 def _truncate(path: Path, size: int) -> None:
     descriptor = os.open(path, os.O_WRONLY)
     try:
-        os.ftruncate(descriptor, size)
-        full_sync(descriptor)
+        with naming(path):
+            os.ftruncate(descriptor, size)
+            full_sync(descriptor)
     finally:
         os.close(descriptor)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import errno
 import os
 from contextlib import nullcontext, suppress
-from threading import RLock
+from threading import Lock, RLock
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.backend import JobCancelled
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
 
+    from actcd.files.held_folder import HeldFolder
     from actcd.storage.records.log import FrameBatch
     from actcd.storage.records.segment import RecordSegment
 
@@ -100,9 +101,11 @@ class LevelDbBatch:
 
 
 class LevelDbWriter(LevelDbReader):
-    """Writes the store in *directory*."""
+    """Writes the store in *folder*."""
 
-    def __init__(self, database: plyvel.DB, directory: Path, make_room: Callable[[], None], *, durable: bool) -> None:
+    def __init__(
+        self, database: plyvel.DB, folder: HeldFolder, make_room: Callable[[], None], *, durable: bool
+    ) -> None:
         super().__init__(database)
         self.has_failed = False
         """Whether a write of LevelDB has found the disk full, so that it has to be opened again."""
@@ -111,7 +114,12 @@ class LevelDbWriter(LevelDbReader):
         """Number of completed writes that may have changed rows. Guarded by _writing."""
         self.open_snapshots = OpenSnapshots()
         self._durable = durable
-        self._directory = directory
+        self._folder = folder
+        self._directory = folder.path
+        self._failed_logs: set[Path] = set()
+        """LevelDB's logs whose sync has failed. Guarded by _syncing."""
+        self._syncing = Lock()
+        """Lets one thread at a time sync a log, because the system may report an error to only one of them."""
         self._make_room = make_room
         self._gate = Gate()
         """Guards `_source` and its iterators against being closed or replaced while a worker uses them."""
@@ -179,14 +187,30 @@ class LevelDbWriter(LevelDbReader):
         needed until its contents are in a table, and nothing has synced it.
         """
         if self._durable:
-            logs = logs_in(self._directory)
-            if any(_is_empty(log) for log in logs[:-1]):  # a start would drop the later ones
-                self._write_tables()
+            if not self._sync_logs():
+                newest = logs_in(self._directory)[-1:]
+                self._write_tables()  # from LevelDB's memory
                 self._check_merges()
+                if logs_in(self._directory)[-1:] == newest:  # LevelDB does not report that it could create no log
+                    raise disk_full(self._directory)
+            sync_path(self._directory)
+
+    def _sync_logs(self) -> bool:
+        """Return False if no sync can make the logs' rows durable.
+
+        That is so after a failed sync, if another program has deleted the log, and behind an empty one.
+        """
+        with self._syncing:
+            logs = logs_in(self._directory)
+            self._failed_logs.intersection_update(logs)
+            if self._failed_logs or not logs or any(_is_empty(log) for log in logs[:-1]):
+                return False
             for log in logs:
+                self._failed_logs.add(log)
                 with suppress(FileNotFoundError):  # its contents are in a table now, which LevelDB has synced
                     sync_path(log)
-            sync_path(self._directory)
+                self._failed_logs.remove(log)
+            return True
 
     def cancel_jobs(self) -> None:
         """Make long work raise JobCancelled."""
@@ -209,6 +233,8 @@ class LevelDbWriter(LevelDbReader):
             raise disk_full(self._directory)
 
     def _has_room(self, size_bytes: int) -> bool:
+        """Precedes each write, merge and reopening. Raises OSError if the folder was replaced."""
+        self._folder.expect_in_place()
         return DISK.free_bytes(self._directory) >= size_bytes + _SLACK_BYTES
 
     def _write_frames(self, frames: FrameBatch) -> RecordSegment:

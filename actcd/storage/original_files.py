@@ -14,6 +14,8 @@ from io import BytesIO
 from typing import TYPE_CHECKING, Final
 
 from actcd.files.datasync import sync_path
+from actcd.files.filesystem import exists, files_in
+from actcd.files.streams import open_file, read_file
 from actcd.storage.hard_links import FOLDER_NAME
 from actcd.storage.leveldb_repair import replace_file
 from actcd.storage.listing import TABLE_SUFFIX
@@ -35,14 +37,14 @@ class OriginalFiles:
         """Keep the files that are in *directory* now, and create it if it is missing. Raises OSError."""
         self._directory = directory
         self._links = directory / FOLDER_NAME
-        self._existed = directory.exists()
+        self._existed = exists(directory)
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._names = self._names_now()
         self._tables = [name for name in self._names if name.endswith(TABLE_SUFFIX)]
         self._contents = {
-            name: (directory / name).read_bytes() for name in self._names if name == _CURRENT or name.endswith(".log")
+            name: read_file(directory / name) for name in self._names if name == _CURRENT or name.endswith(".log")
         }
-        self._manifests = {path: path.open("rb") for path in directory.glob("MANIFEST-*")}
+        self._manifests = {path: open_file(path) for path in files_in(directory, "MANIFEST-*")}
         shutil.rmtree(self._links, ignore_errors=True)  # those of earlier processes
         with suppress(OSError):  # without hard links, restore() fails if LevelDB has merged tables by then
             self._links.mkdir(mode=0o700)

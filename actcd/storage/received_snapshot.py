@@ -4,6 +4,8 @@ The file gets its final name only when it is complete, durable and valid. The lo
 is changed, so the replacement has to be completed: during it, the store has no applied index, and a start that finds
 the store behind the log's snapshot repeats it from the file. The file is deleted when the store is complete and
 durable.
+
+Members send no hash, and bbolt has no checksums. So the receiver appends the SHA-256 of the bytes that it has received.
 """
 
 from __future__ import annotations
@@ -11,6 +13,7 @@ from __future__ import annotations
 import errno
 import os
 from contextlib import suppress
+from hashlib import sha256
 from typing import TYPE_CHECKING
 
 from actcd.core.alarms.copy_mark import COPY_MARK
@@ -18,7 +21,7 @@ from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
 from actcd.core.mvcc.upkeep.revived_rows import CHECK_MARK
 from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.load import import_into
-from actcd.storage.bbolt.pages import BoltError
+from actcd.storage.bbolt.pages import BoltError, has_trailer
 from actcd.storage.bbolt.status import verify
 
 if TYPE_CHECKING:
@@ -60,12 +63,14 @@ class SnapshotFile:
         self._expect_room()
         self._file = fs.create(self._path)
         self._open = True
+        self._digest = sha256()
         self._sync_error: OSError | None = None
 
     def write(self, piece: bytes) -> None:
         """Append the next piece. Raises OSError."""
         self._expect_synced()
         self._file.write_at(self._size_bytes, piece)
+        self._digest.update(piece)
         self._size_bytes += len(piece)
         if self._size_bytes >= self._look_at_bytes:
             self._expect_room()
@@ -75,7 +80,7 @@ class SnapshotFile:
         try:
             self._file.fdatasync()
         except OSError as error:
-            self._sync_error = OSError(error.errno, error.strerror)
+            self._sync_error = OSError(error.errno, error.strerror, error.filename)
 
     def _expect_synced(self) -> None:
         if self._sync_error is not None:
@@ -84,7 +89,7 @@ class SnapshotFile:
     def _expect_room(self) -> None:
         """Raise an error if the store would have no space for the snapshot, before it fills a running member's disk."""
         if self._fs.free_bytes(self._path.parent) < self._size_bytes + FREE_BYTES_MIN:
-            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(self._path.parent))
         self._look_at_bytes = self._size_bytes + LOOK_EVERY_BYTES
 
     def finish(self) -> None:
@@ -100,6 +105,8 @@ class SnapshotFile:
 
         Slow. Raises OSError or CorruptSnapshotError.
         """
+        if not has_trailer(self._size_bytes):
+            self._file.write_at(self._size_bytes, self._digest.digest())
         self.sync()
         self._expect_synced()
         self._close()

@@ -6,12 +6,11 @@ The file has no name, so its space is free when the last reference is gone, or t
 from __future__ import annotations
 
 import marshal
-import os
-import weakref
 import zlib
 from bisect import bisect_left
-from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Self
+
+from actcd.files.checksums import ScratchFile
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -24,8 +23,7 @@ class RowFile:
 
     def __init__(self, folder: Path) -> None:
         """Create an empty file on the disk of *folder*. Raises OSError."""
-        self._file = TemporaryFile(dir=folder, buffering=0)  # noqa: SIM115 - open as long as this object exists
-        weakref.finalize(self, self._file.close)
+        self._file = ScratchFile(folder)
         self._last_keys: list[bytes] = []
         self._offsets = [0]
         self._number = -1
@@ -39,12 +37,9 @@ class RowFile:
 
     def append(self, block: list[Row]) -> None:
         """Append at least one row. After an OSError, it can be called again."""
-        data, end = memoryview(zlib.compress(marshal.dumps(block), 1)), self._offsets[-1]
-        while data:
-            written = os.pwrite(self._file.fileno(), data, end)
-            data, end = data[written:], end + written
+        data = zlib.compress(marshal.dumps(block), 1)
+        self._offsets.append(self._file.append(data) + len(data))
         self._last_keys.append(block[-1][0])
-        self._offsets.append(end)
 
     def seek(self, key: bytes) -> None:
         """Move before the first row from *key* on."""
@@ -79,6 +74,6 @@ class RowFile:
             self._block = []
         elif number != self._number:
             start, end = self._offsets[number : number + 2]
-            data = zlib.decompress(os.pread(self._file.fileno(), end - start, start))
+            data = zlib.decompress(self._file.read_at(start, end - start))
             self._block = marshal.loads(data)  # noqa: S302 - only this object can write the file
         self._number = number

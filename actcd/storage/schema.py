@@ -15,7 +15,7 @@ LAYOUT_VERSION = 2
 
 In layout 1, all records were rows of LevelDB, and live ones were stored twice. They are still readable, so no
 conversion is needed. Versions of actcd that support only layout 1 would not find newer records."""
-_VERSION_KEY = LAYOUT + b"version"
+VERSION_KEY = LAYOUT + b"version"
 
 
 class StorageError(Exception):
@@ -26,16 +26,23 @@ class DamagedStore(StorageError):
     """Its files do not contain what was written."""
 
 
+class DamagedRecord(DamagedStore):
+    """A record on disk is corrupt or missing."""
+
+    def __init__(self, damage: str) -> None:
+        super().__init__(f"{damage}. Remove this member from the cluster and add it again, or restore a snapshot")
+
+
 def check_layout(backend: Backend, name: str) -> None:
     """Write the current layout version to an empty *backend*. Raise StorageError if a store has an unknown one.
 
     *name* is shown to the operator.
     """
-    version = backend.get(_VERSION_KEY)
+    version = backend.get(VERSION_KEY)
     if version is None:
-        if next(backend.scan_keys(b"\x00", b"\xff"), None) is not None:
+        if backend.finder()(b"\x00", b"\xff") is not None:
             raise StorageError(f"{name} holds data that was not written by actcd: choose another data directory")
-        backend.write([(_VERSION_KEY, b"%d" % LAYOUT_VERSION)], sync=True)
+        backend.write([(VERSION_KEY, b"%d" % LAYOUT_VERSION)], sync=True)
         return
     if not version.isdigit():
         raise DamagedStore(f"{name} is damaged: its layout version reads {version!r}; restore it from a snapshot")
@@ -46,7 +53,7 @@ def check_layout(backend: Backend, name: str) -> None:
         )
     if int(version) < LAYOUT_VERSION:
         mark_for_check(backend)
-        backend.write([(_VERSION_KEY, b"%d" % LAYOUT_VERSION)], sync=True)
+        backend.write([(VERSION_KEY, b"%d" % LAYOUT_VERSION)], sync=True)
 
 
 def is_unfinished(reader: Reader) -> bool:

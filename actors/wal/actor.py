@@ -117,6 +117,8 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._order = WriteScheduler(log.hard_state)
         self._flush_scheduled = False
         self._syncer_syncs = False
+        self._has_unhandled_error = False
+        """Whether a failed sync waits in the mailbox. A stop must not repeat it."""
         self._writing_since_s = 0.0
         self._stalls = StallDetector(stall_s, logger)
         self._full_disk = FullDiskTracker(self._order, logger)
@@ -143,6 +145,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
                 self._flush_scheduled = False
                 self._write()
             case _SyncEnded():
+                self._has_unhandled_error = False
                 self._finish_write(_timed(partial(self._log.synced, message.error), self._clock, self._writing_since_s))
                 self._write()
             case Reply():
@@ -178,7 +181,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
             self._background.ended = errors.append
             if not self._background.wait(TEARDOWN_SYNC_S) or any(errors):
                 return
-        if self._syncer_syncs:
+        if self._syncer_syncs or self._has_unhandled_error:
             return
         with suppress(DiskFull):
             if self._order.writing:
@@ -242,6 +245,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
 
     def _notice_end(self, error: OSError | None) -> None:
         """Turn the end of a sync into a message to this actor, so that errors in processing it end the process."""
+        self._has_unhandled_error = error is not None
         self._dispatcher.run_and_drain(lambda: self.actor_ref.tell(_SyncEnded(error)))
 
     def _handle_reply(self, message: Reply) -> None:

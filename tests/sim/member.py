@@ -22,8 +22,9 @@ from actcd.config.schema import ActcdOptions, Auth, Clustering, Config, Features
 from actcd.config.urls import InitialMember, parse_urls
 from actcd.core.membership.member import Member as StoredMember
 from actcd.daemon.bootstrap.datadir import Content, DataDirectory
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.existing_cluster import JoinError
-from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, BootstrappedServer, bootstrap_storage
+from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrappedServer, bootstrap_storage
 from actcd.daemon.listeners.engines import ClientListener
 from actcd.daemon.wiring.environment import CORE, DiskEnv, Environment, Listeners
 from actcd.daemon.wiring.member import MemberActors, assemble

@@ -99,6 +99,8 @@ class Disk:
         self.top = Node(is_folder=True)
         self._open = {}
         """Node and offset by descriptor."""
+        self._links = {}
+        """The targets of the links in /proc/self/fd."""
         self._printed = b"0 "
 
     @property
@@ -137,7 +139,7 @@ class Disk:
         for text, _, place, _ in arguments:
             folder = _decoded(place) or folder
             if text and "write" not in call:
-                paths.append(Path(os.fsdecode(os.path.join(folder, _decoded(text)))))  # noqa: PTH118
+                paths.append(self._resolved(Path(os.fsdecode(folder), os.fsdecode(_decoded(text)))))
         if call.startswith("open"):
             return self._opened(paths[0], "".join(each[3] for each in arguments), result)
         if paths:
@@ -159,7 +161,11 @@ class Disk:
             node.synced_count = max(node.synced_count, counts.get(node, 0))
         return True
 
+    def _resolved(self, path):
+        return self._links.get(path) or self._links.get(path.parent, path.parent) / path.name
+
     def _opened(self, path, flags, descriptor):
+        self._links[Path(f"/proc/self/fd/{descriptor}")] = path
         node = self._find(path)
         is_created = node is None and "O_CREAT" in flags and path.is_relative_to(self._root)
         if is_created:

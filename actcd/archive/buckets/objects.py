@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import os
 import re
-import secrets
 import shutil
 from abc import ABC, abstractmethod
 from contextlib import contextmanager, suppress
@@ -25,12 +24,14 @@ from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.format.segment import Segment
 from actcd.files.owners import as_owner, make_folder, model_for
 from actcd.files.replace import replacing
+from actcd.files.unfinished import PART, Unfinished
 from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
     from actcd.archive.format.encryption import Identities
+    from actcd.files.checksums import ScratchFile
 
 TIMEOUT_S = 30.0
 """Limit for a request with its repetitions. Large uploads consist of many requests."""
@@ -41,8 +42,6 @@ PARTS_AT_ONCE = 2
 """Parts of an upload in flight, 5 MiB each. With the default time limit, their link needs 0.3 Mbit/s."""
 CONNECT_TIMEOUT_S = 5.0
 RETRIES_MAX = 3
-PART = ".part"
-"""Suffix of files that are being written. They remain only after a crash."""
 _ANSWER = re.compile(r"<Code>(.*?)</Code>\s*<Message>(.*?)</Message>", re.DOTALL)
 """The error in a response of S3 and Azure."""
 _ENDPOINT = re.compile(r"(https?://[^/\s]+)")
@@ -128,7 +127,7 @@ class Objects(ABC):
         """Return a part of an object."""
 
     @abstractmethod
-    def put(self, path: str, data: bytes | Path) -> None:
+    def put(self, path: str, data: bytes | ScratchFile) -> None:
         """Write an object durably, from bytes or from a file. An existing one is replaced."""
 
     @abstractmethod
@@ -148,7 +147,7 @@ class Objects(ABC):
             self.identities,
         )
 
-    def put_segment(self, path: str, data: bytes | Path) -> None:
+    def put_segment(self, path: str, data: bytes | ScratchFile) -> None:
         """Like `put`, but an object that must not be replaced is accepted: an earlier attempt has written it."""
         try:
             self.put(path, data)
@@ -202,7 +201,7 @@ class Bucket(Objects):
             return bytes(self._store_for(size_bytes).get_range(path, start=start, length=size_bytes))
 
     @override
-    def put(self, path: str, data: bytes | Path) -> None:
+    def put(self, path: str, data: bytes | ScratchFile) -> None:
         with self._errors(path):
             self._upload(path, data, "overwrite")
 
@@ -229,18 +228,18 @@ class Bucket(Objects):
     def _store_for(self, size_bytes: int) -> Any:
         return self._patient_store if size_bytes >= LARGE_BYTES else self._store
 
-    def _upload(self, path: str, data: bytes | Path, mode: str) -> None:
+    def _upload(self, path: str, data: bytes | ScratchFile, mode: str) -> None:
         from obstore import exceptions
 
-        size_bytes = data.stat().st_size if isinstance(data, Path) else len(data)
+        size_bytes = len(data) if isinstance(data, bytes) else data.seek(0, os.SEEK_END)
         try:
-            self._store_for(size_bytes).put(path, data, mode=mode, max_concurrency=PARTS_AT_ONCE)
+            self._store_for(size_bytes).put(path, _rewound(data), mode=mode, max_concurrency=PARTS_AT_ONCE)
         except exceptions.BaseError as error:
             if self._connect is None or not _NEEDS_CHECKSUM.search(str(error)):
                 raise
             checksums = {"checksum_algorithm": "SHA256"}  # only on request, because some servers reject them
             self._store, self._patient_store = self._connect(1, checksums), self._connect(PATIENCE, checksums)
-            self._store_for(size_bytes).put(path, data, mode=mode, max_concurrency=PARTS_AT_ONCE)
+            self._store_for(size_bytes).put(path, _rewound(data), mode=mode, max_concurrency=PARTS_AT_ONCE)
 
     @contextmanager
     def _errors(self, path: str = "") -> Iterator[None]:
@@ -276,6 +275,8 @@ class Folder(Objects):
         super().__init__(url or str(folder))
         self._for_service = for_service
         self._folder = folder
+        self._tidied: set[Path] = set()
+        """Folders that were searched for the files of killed writers. They are too large for a search at each write."""
 
     @override
     def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
@@ -306,7 +307,7 @@ class Folder(Objects):
             return file.read(size_bytes)
 
     @override
-    def put(self, path: str, data: bytes | Path) -> None:
+    def put(self, path: str, data: bytes | ScratchFile) -> None:
         self._write(path, data)
 
     @override
@@ -332,19 +333,19 @@ class Folder(Objects):
             with self._errors(path):
                 (self._folder / path).unlink(missing_ok=True)
 
-    def _write(self, path: str, data: bytes | Path, rename: Callable[[Path, Path], None] | None = None) -> None:
+    def _write(self, path: str, data: bytes | ScratchFile, rename: Callable[[Path, Path], None] | None = None) -> None:
         """Write a file durably."""
         target = self._folder / path
-        part = f"{target.name}.{secrets.token_hex(8)}{PART}"  # containers have equal process ids
         with self._errors(path):
             model = model_for(self._folder / IDENTITY) if self._for_service else None
             make_folder(target.parent, model, 0o777)
             with (
-                data.open("rb") if isinstance(data, Path) else BytesIO(data) as source,
                 as_owner(model, target.parent) as folder,
-                replacing(folder / target.name, part=folder / part, rename=rename) as file,
+                Unfinished(folder, tidies=target.parent not in self._tidied) as part,
+                replacing(folder / target.name, part=part, rename=rename) as file,
             ):
-                shutil.copyfileobj(source, file, 1 << 20)
+                shutil.copyfileobj(BytesIO(data) if isinstance(data, bytes) else _rewound(data), file, 1 << 20)
+            self._tidied.add(target.parent)
 
     @contextmanager
     def _errors(self, path: str = "") -> Iterator[None]:
@@ -357,6 +358,12 @@ class Folder(Objects):
             raise Denied(f"{where}: {error.strerror}") from error
         except OSError as error:
             raise ObjectsError(f"{where}: {error.strerror}") from error
+
+
+def _rewound(data: bytes | ScratchFile) -> Any:
+    if not isinstance(data, bytes):
+        data.seek(0)
+    return data
 
 
 def _raise_unless_missing(error: OSError) -> None:

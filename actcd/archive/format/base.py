@@ -9,8 +9,7 @@ from actcd.archive.errors import ArchiveError
 from actcd.archive.format.layout import AUTH_BUCKETS, AuthMark, AuthVersion
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.storage.bbolt.pages import BoltError
-from actcd.storage.bbolt.reader import BoltFile
-from actcd.storage.bbolt.status import check_trailer
+from actcd.storage.bbolt.reader import BoltFile, HashCheck
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -93,8 +92,9 @@ def _add_auth(file: BoltFile, writer: SegmentWriter) -> AuthVersion:
 @contextmanager
 def _opened(snapshot: Path) -> Iterator[BoltFile]:
     try:
-        check_trailer(snapshot)
-        with BoltFile(snapshot) as file:
+        with BoltFile(snapshot, hash_check=HashCheck.REQUIRED) as file:
             yield file
     except BoltError as error:
-        raise ArchiveError(f"the source has sent a damaged snapshot: {error}") from error
+        raise ArchiveError(
+            f"the source has sent a damaged snapshot, or its temporary file is damaged: {error}"
+        ) from error

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import BASE
 from actcd.archive.format.joins import check
+from actcd.files.errors import naming
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -46,6 +47,6 @@ class Copies:
     def _copy(self, entry: Entry) -> None:
         copy = self._folder / entry.path
         copy.parent.mkdir(parents=True, exist_ok=True)
-        with copy.open("wb") as file:
+        with naming(copy), copy.open("wb") as file:
             for at in range(0, entry.size_bytes, _COPIED_AT_ONCE):
                 file.write(self._objects.get_range(entry.path, at, min(_COPIED_AT_ONCE, entry.size_bytes - at)))

@@ -6,9 +6,7 @@ are copied to a temporary folder first (copies.py).
 
 from __future__ import annotations
 
-import os
-from hashlib import sha256
-from typing import TYPE_CHECKING, BinaryIO, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.archive.errors import ArchiveError, DamagedSegment
 from actcd.archive.format.base import auth_version_in
@@ -19,7 +17,7 @@ from actcd.archive.moments import show_moment
 from actcd.archive.reading.copies import Copies
 from actcd.archive.reading.points import auth_mark
 from actcd.archive.reading.state import ALARM, Size, State, measure
-from actcd.files.datasync import full_sync
+from actcd.files.streams import new_file
 from actcd.proto.rpc_pb2 import CORRUPT, AlarmMember
 from actcd.storage.bbolt.writer import write_buckets
 
@@ -34,7 +32,6 @@ if TYPE_CHECKING:
 
     Progress = Callable[[str, int], None]
 
-_READ_AT_ONCE: Final = 8 << 20
 _ROWS_PER_REPORT: Final = 10_000
 
 
@@ -138,19 +135,11 @@ def _last_before(archive: Archive, intact: Timeline, point: Point) -> str:
 def write_snapshot(state: State, path: Path, progress: Progress) -> int:
     """Durably write *state* to a new file, followed by its SHA-256 as in snapshots of etcd. Return the size in bytes.
 
-    Raises ArchiveError, BoltError or OSError; then the file is removed.
+    Raises ArchiveError, BoltError or OSError.
     """
-    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-    try:
-        with os.fdopen(descriptor, "w+b") as file:
-            write_buckets(file, ((name.encode(), _counted(items, progress)) for name, items in state.buckets()))
-            size_bytes = _add_digest(file)
-            file.flush()
-            full_sync(descriptor)
-            return size_bytes
-    except BaseException:
-        path.unlink(missing_ok=True)
-        raise
+    with new_file(path) as file:
+        buckets = ((name.encode(), _counted(items, progress)) for name, items in state.buckets())
+        return write_buckets(file, buckets, with_hash=True)
 
 
 def _counted(items: Iterable[tuple[bytes, bytes]], progress: Progress) -> Iterator[list[bytes]]:
@@ -158,12 +147,3 @@ def _counted(items: Iterable[tuple[bytes, bytes]], progress: Progress) -> Iterat
         yield list(item)
         if not count % _ROWS_PER_REPORT:
             progress("revisions written", count)
-
-
-def _add_digest(file: BinaryIO) -> int:
-    digest = sha256()
-    file.seek(0)
-    while data := file.read(_READ_AT_ONCE):
-        digest.update(data)
-    file.write(digest.digest())
-    return file.tell()

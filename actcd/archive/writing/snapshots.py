@@ -8,11 +8,14 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.archive.errors import ObjectsError
 from actcd.archive.format.base import write_auth, write_base
 from actcd.archive.format.catalog import AUTH, BASE, Entry
 from actcd.archive.writing.recognition import check_digests, check_position
 from actcd.archive.writing.source import SNAPSHOT, checkpoint, save_snapshot
 from actcd.client.errors import Unavailable
+from actcd.files.checksums import ScratchFile
+from actcd.files.errors import naming
 from actcd.proto.rpc_pb2 import SnapshotRequest
 
 if TYPE_CHECKING:
@@ -31,11 +34,20 @@ class SegmentFile(NamedTuple):
 
     entry: Entry
     auth: AuthVersion
-    file: BinaryIO
+    file: ScratchFile
 
     def upload(self, objects: Objects) -> None:
-        """Write it to the archive, and close the file. After ObjectsError, this can be repeated."""
-        objects.put_segment(self.entry.path, _path_of(self.file))
+        """Write it to the archive, and close the file. After ObjectsError, this can be repeated.
+
+        If the file is damaged, this raises OSError and closes it, too: the segment has to be made again.
+        """
+        try:
+            objects.put_segment(self.entry.path, self.file)
+        except ObjectsError as error:
+            if self.file.failure is None:
+                raise
+            self.file.close()
+            raise self.file.failure from error
         self.file.close()
 
 
@@ -51,7 +63,7 @@ class SegmentMaker(NamedTuple):
         """Make a base, and check that it is of the *known* store."""
         with self._snapshot(known) as (snapshot, file):
             at_ms, hashed = time_ms(), partial(checkpoint, self.source)
-            made, auth = write_base(snapshot, file.write, hashed, at_ms, stamp, self.recipients)
+            made, auth = write_base(snapshot, file.append, hashed, at_ms, stamp, self.recipients)
             if made.last_revision < known.revision:
                 raise Unavailable(
                     f"the snapshot is of revision {made.last_revision}, and {known.revision} was seen before"
@@ -62,18 +74,19 @@ class SegmentMaker(NamedTuple):
     def auth(self, known: Landmarks, time_ms: int) -> SegmentFile:
         """Make a segment with the users and roles of the *known* store, which counts from its revision on."""
         with self._snapshot(known) as (snapshot, file):
-            version = write_auth(snapshot, file.write, known.revision, time_ms, self.recipients)
+            version = write_auth(snapshot, file.append, known.revision, time_ms, self.recipients)
             return SegmentFile(Entry(known.revision, known.revision, time_ms, self.timeline, AUTH), version, file)
 
     @contextmanager
-    def _snapshot(self, known: Landmarks) -> Iterator[tuple[Path, BinaryIO]]:
+    def _snapshot(self, known: Landmarks) -> Iterator[tuple[Path, ScratchFile]]:
         """Download a snapshot. The second file is for the segment, and stays open unless the block fails."""
-        with tempfile.TemporaryFile(dir=self.folder or None) as snapshot, ExitStack() as unless_made:
+        folder = self.folder or tempfile.gettempdir()
+        with naming(folder), tempfile.TemporaryFile(dir=folder) as snapshot, ExitStack() as unless_made:
             with closing(self.source.stream(SNAPSHOT, SnapshotRequest(), last=True)) as stream:
                 save_snapshot(stream, snapshot)
             check_position(self.source, known)
             check_digests(self.source, known)
-            yield _path_of(snapshot), unless_made.enter_context(tempfile.TemporaryFile(dir=self.folder or None))
+            yield _path_of(snapshot), unless_made.enter_context(ScratchFile(folder))
             unless_made.pop_all()
 
 

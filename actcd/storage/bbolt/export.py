@@ -7,14 +7,13 @@ are included, even if they are empty.
 from __future__ import annotations
 
 import errno
-import os
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import Bucket, after
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
 from actcd.core.version import storage_version
-from actcd.files.datasync import full_sync
+from actcd.files.streams import new_file
 from actcd.storage.bbolt.builder import BoltBuilder, Unwritable
 from actcd.storage.bbolt.writer import write_buckets
 
@@ -29,13 +28,10 @@ _PAUSES_PER_STEP: Final = 16
 """Pauses of the dry run in one call of Export.prepare(), which then takes a few milliseconds."""
 
 
-def export(view: View, path: Path) -> int:
+def export(view: View, path: Path, *, with_hash: bool = False) -> int:
     """Durably write *view* to a new file at *path*, and return its size in bytes. Raises OSError or Unwritable."""
-    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
-    with os.fdopen(descriptor, "w+b") as file:
-        size_bytes = write_buckets(file, _buckets(view))
-        full_sync(descriptor)
-        return size_bytes
+    with new_file(path) as file:
+        return write_buckets(file, _buckets(view), with_hash=with_hash)
 
 
 class Export:

@@ -19,7 +19,7 @@ from actcd.core.wire.varint import read_varint
 from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.export import KEY_BUCKET
 from actcd.storage.bbolt.pages import BoltError
-from actcd.storage.bbolt.reader import BoltFile
+from actcd.storage.bbolt.reader import BoltFile, HashCheck
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -66,17 +66,17 @@ def import_into(
     progress: Callable[[str, int], None] | None = None,
     last: Callable[[], Changes] = no_changes,
     fs: FileSystem = DISK,
+    hash_check: HashCheck = HashCheck.IF_PRESENT,
 ) -> Imported:
     """Durably fill the empty *backend* from the bbolt file at *path*, so that Store.open() can be called.
 
-    A trailer after the database is ignored. *progress* is called at intervals with the kind and number of items written
-    so far. *last* is called when everything else is written, and returns changes to the file's contents. They are
-    written together with the applied index, so that the store is never complete without them. Raises BoltCorrupt,
-    NotAStore or OSError, after which the backend is incomplete.
+    *progress* is called at intervals with the kind and number of items written so far. *last* is called when everything
+    else is written, and returns changes to the file's contents. They are written together with the applied index, so
+    that the store is never complete without them. Raises BoltError or OSError, after which the backend is incomplete.
     """
     tell = progress or (lambda _what, _count: None)
     applied: list[tuple[bytes, bytes | None]] = []
-    with BoltFile(path, fs) as file:
+    with BoltFile(path, fs, hash_check) as file:
         if KEY_BUCKET not in file.buckets:
             raise NotAStore(f"{path} is not a database of etcd: it has no bucket 'key'")
         record_count = 0

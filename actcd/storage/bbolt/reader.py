@@ -3,14 +3,17 @@
 Every length and page number is checked against the file before it is used, and no page is visited twice. So reading
 always ends, and needs memory for a single page, whatever the file contains. bbolt has checksums only in its meta pages:
 this module ensures that the tree is complete and its keys are in ascending order, but cannot detect damaged values.
-Format: docs/internals/bbolt-format.md.
+Only the SHA-256 at the end of a snapshot does that. Format: docs/internals/bbolt-format.md.
 """
 
 from __future__ import annotations
 
 import struct
+from enum import Enum, auto
+from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple, Self
 
+from actcd.files.checksums import Checksums
 from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.pages import (
     BRANCH_PAGE,
@@ -22,6 +25,7 @@ from actcd.storage.bbolt.pages import (
     PAGE_HEADER,
     PAGE_HEADER_SIZE_BYTES,
     PAGE_SIZES_BYTES,
+    SECTOR_SIZE_BYTES,
     TRAILER_SIZE_BYTES,
     BoltError,
     MalformedMeta,
@@ -36,9 +40,23 @@ if TYPE_CHECKING:
 
     from actcd.files.filesystem import File, FileSystem
 
+_HASHED_BYTES_AT_ONCE = 1 << 20
+
 
 class BoltCorrupt(BoltError):
     """The file is damaged, or is not a bbolt file. The text names the file, the offset and the error."""
+
+
+class BadTrailer(BoltError):
+    """The SHA-256 of a snapshot is missing or does not match its contents."""
+
+
+class HashCheck(Enum):
+    """What to do about the SHA-256 at the end of a file. After a check, all reads return the verified bytes."""
+
+    REQUIRED = auto()
+    IF_PRESENT = auto()
+    SKIPPED = auto()
 
 
 class _Bucket(NamedTuple):
@@ -62,8 +80,8 @@ class BoltFile:
     Used by one thread at a time; a context manager.
     """
 
-    def __init__(self, path: Path, fs: FileSystem = DISK) -> None:
-        """Open *path*, and read its list of buckets. Raises BoltCorrupt or OSError."""
+    def __init__(self, path: Path, fs: FileSystem = DISK, hash_check: HashCheck = HashCheck.IF_PRESENT) -> None:
+        """Open *path*, and read its list of buckets. Raises BoltCorrupt, BadTrailer or OSError."""
         self._path = path
         self._file: File | None = fs.open_to_read(path)
         try:
@@ -71,6 +89,9 @@ class BoltFile:
             self.trailer_size_bytes = TRAILER_SIZE_BYTES if has_trailer(size_bytes) else 0
             """Size of the trailer after the database."""
             self._size_bytes = size_bytes - self.trailer_size_bytes
+            self._read_at = self._file.read_at
+            if hash_check is HashCheck.REQUIRED or (hash_check is HashCheck.IF_PRESENT and self.trailer_size_bytes):
+                self._read_at = self._check_hash(self._file).read_at
             self.meta = self._read_meta()
             self._visited = bytearray(self.meta.page_count)
             self._read_once: set[bytes] = set()
@@ -95,7 +116,25 @@ class BoltFile:
 
     def _read(self, at: int, size: int) -> bytes:
         assert self._file is not None, "closed"
-        return self._file.read_at(at, size)
+        return self._read_at(at, size)
+
+    def _check_hash(self, file: File) -> Checksums:
+        path, end = self._path, self._size_bytes
+        if not self.trailer_size_bytes:
+            raise BadTrailer(
+                f"{path} has no hash at its end: expected a size of {TRAILER_SIZE_BYTES} modulo {SECTOR_SIZE_BYTES}, "
+                f"found {end} bytes. A file copied from a data directory has none: use --skip-hash-check"
+            )
+        digest, checksums = sha256(), Checksums(file, path)
+        for at in range(0, end, _HASHED_BYTES_AT_ONCE):
+            digest.update(data := file.read_at(at, min(end - at, _HASHED_BYTES_AT_ONCE)))
+            checksums.add(data)
+        if digest.digest() != (stored := file.read_at(end, TRAILER_SIZE_BYTES)):
+            raise BadTrailer(
+                f"{path} is damaged: expected sha256 {stored.hex()}, as its last {TRAILER_SIZE_BYTES} bytes say, found "
+                f"{digest.hexdigest()}"
+            )
+        return checksums
 
     @property
     def size_bytes(self) -> int:

@@ -1,4 +1,4 @@
-"""Statistics of a snapshot file, and the verification of its trailer.
+"""Statistics of a snapshot file, and its verification.
 
 The hash is that of etcdutl: CRC-32C over the names, keys and values of all buckets. So the outputs of both tools can be
 compared.
@@ -6,8 +6,6 @@ compared.
 
 from __future__ import annotations
 
-from contextlib import closing
-from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple
 
 import google_crc32c
@@ -17,7 +15,6 @@ from actcd.core.version import STORAGE_VERSION
 from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.export import KEY_BUCKET
 from actcd.storage.bbolt.load import NotAStore, record_fault
-from actcd.storage.bbolt.pages import SECTOR_SIZE_BYTES, TRAILER_SIZE_BYTES, BoltError, has_trailer
 from actcd.storage.bbolt.reader import BoltFile
 
 if TYPE_CHECKING:
@@ -26,7 +23,6 @@ if TYPE_CHECKING:
 
     from actcd.files.filesystem import FileSystem
 
-_READ_SIZE_BYTES = 1 << 20
 _HASHED_AT_ONCE = 1000
 _REVISION_SIZE_BYTES = 17
 
@@ -47,16 +43,11 @@ class Status(NamedTuple):
     """The layout version, which snapshots contain since etcd 3.6; empty in older ones."""
 
 
-class BadTrailer(BoltError):
-    """The SHA-256 of a snapshot is missing or does not match its contents."""
-
-
 def read_status(path: Path, progress: Callable[[str, int, int], None] = _say_nothing, fs: FileSystem = DISK) -> Status:
     """Read the whole file at *path*, and verify its trailer if there is one. Raises BoltError or OSError.
 
     *progress* is called at intervals with the unit, the number of bytes read so far, and the total.
     """
-    _check_any_trailer(path, fs)
     crc = revision = read_bytes = 0
     version = b""
     live: set[bytes] = set()
@@ -83,7 +74,6 @@ def read_status(path: Path, progress: Callable[[str, int, int], None] = _say_not
 
 def verify(path: Path, fs: FileSystem = DISK) -> None:
     """Make the checks of read_status(), without keeping all keys in memory. Raises BoltError or OSError."""
-    _check_any_trailer(path, fs)
     with BoltFile(path, fs) as file:
         for name in file.buckets:
             for key, value, at in file.located_items(name):
@@ -95,30 +85,3 @@ def _check_record(path: Path, key: bytes, value: bytes, at: int) -> None:
     fault = record_fault(key, value)
     if fault:
         raise NotAStore(f"{path} contains an invalid record at offset {at}: {fault}")
-
-
-def _check_any_trailer(path: Path, fs: FileSystem) -> None:
-    with closing(fs.open_to_read(path)) as file:
-        if has_trailer(file.size()):
-            check_trailer(path, fs)
-
-
-def check_trailer(path: Path, fs: FileSystem = DISK) -> None:
-    """Verify the SHA-256 at the end of the file at *path*. Raises BadTrailer or OSError."""
-    with closing(fs.open_to_read(path)) as file:
-        size_bytes = file.size()
-        if not has_trailer(size_bytes):
-            raise BadTrailer(
-                f"{path} has no hash at its end: expected a size of {TRAILER_SIZE_BYTES} modulo {SECTOR_SIZE_BYTES}, "
-                f"found {size_bytes} bytes. A file copied from a data directory has none: use --skip-hash-check"
-            )
-        digest = sha256()
-        end = size_bytes - TRAILER_SIZE_BYTES
-        for at in range(0, end, _READ_SIZE_BYTES):
-            digest.update(file.read_at(at, min(end - at, _READ_SIZE_BYTES)))
-        stored = file.read_at(end, TRAILER_SIZE_BYTES)
-    if digest.digest() != stored:
-        raise BadTrailer(
-            f"{path} is damaged: expected sha256 {stored.hex()}, as its last {TRAILER_SIZE_BYTES} bytes say, found "
-            f"{digest.hexdigest()}"
-        )

@@ -2,30 +2,56 @@
 
 from __future__ import annotations
 
+from hashlib import sha256
 from typing import TYPE_CHECKING, BinaryIO
 
+import google_crc32c
+
+from actcd.files.checksums import changed_on_disk
 from actcd.storage.bbolt.builder import HEAD_PAGES_COUNT, BoltBuilder
 from actcd.storage.bbolt.pages import PAGE_SIZE_BYTES
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
+
+_READ_BYTES = 1 << 20
 
 
 def write_buckets(
     file: BinaryIO,
     buckets: Iterable[tuple[bytes, Iterable[list[bytes]]]],
     page_size_bytes: int = PAGE_SIZE_BYTES,
+    *,
+    with_hash: bool = False,
 ) -> int:
     """Write *buckets*, each as the arguments of BoltBuilder.bucket(), to the empty *file*.
 
-    Return its size in bytes. Raises OSError or Unwritable.
+    *with_hash* appends the SHA-256 of a snapshot. Return the size in bytes. Raises OSError or Unwritable.
     """
-    builder = BoltBuilder(page_size_bytes)
+    builder, checksum = BoltBuilder(page_size_bytes), 0
     file.seek(HEAD_PAGES_COUNT * page_size_bytes)
-    for name, lists in buckets:
-        file.writelines(builder.bucket(name, lists))
-    file.write(builder.finish())
+    for piece in _pieces(builder, buckets):
+        file.write(piece)
+        checksum = google_crc32c.extend(checksum, piece)
     file.seek(0)
     file.write(builder.head())
+    trailer_bytes = file.write(_hash(builder.head(), file, checksum)) if with_hash else 0
     file.flush()
-    return builder.size_bytes
+    return builder.size_bytes + trailer_bytes
+
+
+def _pieces(builder: BoltBuilder, buckets: Iterable[tuple[bytes, Iterable[list[bytes]]]]) -> Iterator[bytes]:
+    for name, lists in buckets:
+        yield from builder.bucket(name, lists)
+    yield builder.finish()
+
+
+def _hash(head: bytes, rest: BinaryIO, written_checksum: int) -> bytes:
+    """Return the SHA-256 of the file. It must not vouch for other bytes than were written."""
+    digest, checksum = sha256(head), 0
+    while data := rest.read(_READ_BYTES):
+        digest.update(data)
+        checksum = google_crc32c.extend(checksum, data)
+    if checksum != written_checksum:
+        raise changed_on_disk(rest.name)
+    return digest.digest()

@@ -8,14 +8,13 @@ records again.
 
 from __future__ import annotations
 
-import mmap
+from array import array
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 
 import google_crc32c
 
 if TYPE_CHECKING:
-    from array import array
     from pathlib import Path
 
 INDEX_SUFFIX: Final = ".index"
@@ -30,15 +29,17 @@ def write_index(path: Path, keys: array[int], ends: array[int]) -> None:
     path.write_bytes(_HEADER.pack(len(keys), google_crc32c.value(content)) + content)
 
 
-def map_index(path: Path) -> tuple[memoryview, memoryview] | None:
-    """Return keys and ends in mapped memory, or None if the file is missing or damaged."""
+def read_index(path: Path) -> tuple[array[int], array[int]] | None:
+    """Return keys and ends, or None if the file is missing or damaged.
+
+    They stay in memory, because the kernel could read the pages of a mapping again, without a check.
+    """
     try:
         with path.open("rb", buffering=0) as file:
             header, content = file.read(_HEADER.size), file.readall()
-            count = len(content) // BYTES_PER_FRAME
-            if header != _HEADER.pack(count, google_crc32c.value(content)):
-                return None
-            data = memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))[_HEADER.size :]
     except OSError:
         return None
-    return data[: 8 * count].cast("Q"), data[8 * count :].cast("I")
+    count = len(content) // BYTES_PER_FRAME
+    if header != _HEADER.pack(count, google_crc32c.value(content)):
+        return None
+    return array("Q", content[: 8 * count]), array("I", content[8 * count :])

@@ -12,7 +12,8 @@ from actcd.storage.records.frame import CHECKSUM_SIZE_BYTES, decode_frames, kv_s
 from actcd.storage.records.manifest import Garbage
 from actcd.storage.records.omitted import Omitted
 from actcd.storage.records.places import KEY_SIZE_BYTES, key_of_place, place_of_key
-from actcd.storage.records.segment import READ_SIZE_BYTES_MAX, DamagedRecord, RecordSegment
+from actcd.storage.records.segment import READ_SIZE_BYTES_MAX, RecordSegment
+from actcd.storage.schema import DamagedRecord
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

@@ -3,6 +3,9 @@
     header   magic (8 bytes), file number (4), 0 (4), first main revision (8); little-endian
 
 A complete file never changes, and has an index beside it (storage/records/index.py).
+
+Each read verifies its frames. Single frames come from a mapping, where an unreadable block ends the process with
+SIGBUS. So a part of a file from before the start is first read by a system call, whose error names the file.
 """
 
 from __future__ import annotations
@@ -16,6 +19,7 @@ from struct import Struct
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.files.datasync import datasync
+from actcd.files.errors import add_name, error_text, naming
 from actcd.storage.records.frame import (
     CHECKSUM_SIZE_BYTES,
     are_intact,
@@ -24,9 +28,10 @@ from actcd.storage.records.frame import (
     kv_size_in,
     split_frames,
 )
-from actcd.storage.records.index import BYTES_PER_FRAME, INDEX_SUFFIX, map_index, write_index
+from actcd.storage.records.index import BYTES_PER_FRAME, INDEX_SUFFIX, read_index, write_index
 from actcd.storage.records.manifest import Garbage, ManifestRow
 from actcd.storage.records.places import KEY_SIZE_BYTES, place_of_key
+from actcd.storage.schema import DamagedRecord, StorageError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -49,19 +54,14 @@ _LOW_BYTE: Final = array("Q", [1]).tobytes().index(1)
 """Position of the lowest byte in a key of the index."""
 
 
-class DamagedRecord(Exception):
-    """A record on disk is corrupt or missing. The message says how the operator can recover."""
-
-    def __init__(self, damage: str) -> None:
-        super().__init__(f"{damage}. Remove this member from the cluster and add it again, or restore a snapshot")
-
-
 class RecordSegment:
     """One file. Its owner appends frames. Any thread may read those appended before."""
 
     __slots__ = (
         "_data",
         "_descriptor",
+        "_is_index_saved",
+        "_unread",
         "dead",
         "ends",
         "first",
@@ -79,6 +79,9 @@ class RecordSegment:
         """The main revision that keys are relative to. No record has a lower one."""
         self._descriptor = descriptor
         self._data: Any = b""
+        self._unread: set[int] = set()
+        """Numbers of the parts of READ_SIZE_BYTES_MAX that must be read before their mapping is used."""
+        self._is_index_saved = False
         self.keys: Any = array("Q")
         """For each frame: its main revision relative to *first*, shifted left by 32, plus its place."""
         self.ends: Any = array("I")
@@ -93,7 +96,7 @@ class RecordSegment:
         """Create an empty file. Raises OSError."""
         path = segment_path(folder, number, first)
         segment = cls(path, number, first, os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600))
-        segment._write(0, HEADER.pack(MAGIC, number, 0, first))
+        segment._write(0, segment._header())
         return segment
 
     @classmethod
@@ -108,12 +111,16 @@ class RecordSegment:
         size = os.fstat(descriptor).st_size
         if size < row.end:
             raise DamagedRecord(f"{path} ends at offset {size} instead of {row.end}")
-        if os.pread(descriptor, HEADER_SIZE_BYTES, 0) != HEADER.pack(MAGIC, row.number, 0, row.first):
+        if segment._read(0, HEADER_SIZE_BYTES) != segment._header():
             raise DamagedRecord(f"{path} is not a record file, or does not match its name")
         segment.dead = row.dead
         segment.is_complete = True
+        segment._unread = set(range((row.end - 1) // READ_SIZE_BYTES_MAX + 1))
         segment._load_index(row.end)
         return segment
+
+    def _header(self) -> bytes:
+        return HEADER.pack(MAGIC, self.number, 0, self.first)
 
     def __len__(self) -> int:
         return len(self.ends)
@@ -157,7 +164,10 @@ class RecordSegment:
         descriptor = self._descriptor
         size = os.fstat(descriptor).st_size
         if size < at + len(data):  # in large steps, because the mapping is renewed after each
-            os.ftruncate(descriptor, max(at + len(data), min(2 * size, SEGMENT_SIZE_BYTES)))
+            with naming(self.path):
+                os.ftruncate(descriptor, max(at + len(data), min(2 * size, SEGMENT_SIZE_BYTES)))
+        if at == HEADER_SIZE_BYTES:  # a failed sync of the first frames has lost the header, too
+            self._write(0, self._header())
         self._write(at, data)
         if durable:
             self.sync()
@@ -177,12 +187,14 @@ class RecordSegment:
         self.keys.extend([source.keys[each] + key_offset for each in positions])
 
     def _write(self, at: int, data: bytes | bytearray) -> None:
-        written = os.pwrite(self._descriptor, data, at)
-        while written < len(data):
-            written += os.pwrite(self._descriptor, memoryview(data)[written:], at + written)
+        with naming(self.path):
+            written = os.pwrite(self._descriptor, data, at)
+            while written < len(data):
+                written += os.pwrite(self._descriptor, memoryview(data)[written:], at + written)
 
     def sync(self) -> None:
-        datasync(self._descriptor)
+        with naming(self.path):
+            datasync(self._descriptor)
 
     def finish(self) -> None:
         """Truncate the file to its end and write its index. No frame can be appended afterwards."""
@@ -193,9 +205,12 @@ class RecordSegment:
             self.save_index()
 
     def _load_index(self, end: int) -> None:
-        """Map the index, or derive it from the frames up to *end*. Raises DamagedRecord."""
-        self._map_index()
-        if self.end != end:
+        """Read the index, or derive it from the frames up to *end*. Raises DamagedRecord."""
+        saved = read_index(self.path.with_suffix(INDEX_SUFFIX))
+        if saved is not None:
+            self.keys, self.ends = saved
+        self._is_index_saved = saved is not None and self.end == end
+        if not self._is_index_saved:
             self.keys, self.ends = array("Q"), array("I")
             frames, start = self._read_frames(HEADER_SIZE_BYTES, end), 0
             while start < len(frames):
@@ -206,16 +221,11 @@ class RecordSegment:
                 self.keys.append((main - self.first) << 32 | place)
 
     def save_index(self) -> None:
-        """Move the index of a complete file from memory to the disk, unless it is there or the disk is full."""
-        if isinstance(self.keys, array):
+        """Write the index of a complete file for the next start, unless it exists or the disk is full."""
+        if not self._is_index_saved:
             with suppress(OSError):
                 write_index(self.path.with_suffix(INDEX_SUFFIX), self.keys, self.ends)
-                self._map_index()
-
-    def _map_index(self) -> None:
-        mapped = map_index(self.path.with_suffix(INDEX_SUFFIX))
-        if mapped is not None:
-            self.keys, self.ends = mapped
+                self._is_index_saved = True
 
     def position(self, main: int, place: int) -> int:
         """Return the position of the first frame at or after (main, place)."""
@@ -246,10 +256,21 @@ class RecordSegment:
         """Return the frame between two offsets. Raises DamagedRecord."""
         if end - start > MAPPED_BYTES_MAX:
             return self._read_frames(start, end)
+        if self._unread:
+            self._read_part(start // READ_SIZE_BYTES_MAX)
+            self._read_part((end - 1) // READ_SIZE_BYTES_MAX)
         data = self._data
         if end > len(data):
-            data = self._data = mmap.mmap(self._descriptor, 0, access=mmap.ACCESS_READ)
+            try:
+                data = self._data = mmap.mmap(self._descriptor, 0, access=mmap.ACCESS_READ)
+            except (OSError, ValueError):  # no mapping or descriptor is left, or the file has become empty
+                return self._read_frames(start, end)
         return self._verified(data[start:end], start, end)
+
+    def _read_part(self, number: int) -> None:
+        if number in self._unread:
+            self._read(number * READ_SIZE_BYTES_MAX, (number + 1) * READ_SIZE_BYTES_MAX)
+            self._unread.discard(number)
 
     def scan(self, begin: int, end: int) -> Iterator[list[tuple[bytes, bytes]]]:
         """Yield keys and KeyValues of the frames between two positions, several at a time. Raises DamagedRecord."""
@@ -278,7 +299,15 @@ class RecordSegment:
         return sizes
 
     def _read_frames(self, start: int, end: int) -> bytes:
-        return self._verified(os.pread(self._descriptor, end - start, start), start, end)
+        return self._verified(self._read(start, end), start, end)
+
+    def _read(self, start: int, end: int) -> bytes:
+        """Raise StorageError instead of OSError, which would fail only one transfer of a snapshot after another."""
+        try:
+            return os.pread(self._descriptor, end - start, start)
+        except OSError as error:
+            add_name(error, self.path)
+            raise StorageError(f"cannot read {error_text(error)}") from error
 
     def _verified(self, frames: bytes, start: int, end: int) -> bytes:
         if len(frames) != end - start or not are_intact(frames):

@@ -1,7 +1,5 @@
 """A bucket in memory that denies, expires, delays and damages."""
 
-from pathlib import Path
-
 from actcd.archive.buckets.objects import Objects
 from actcd.archive.errors import Denied, NoSuchObject, ObjectExists, ObjectsError
 from actcd.archive.format.catalog import Catalog, parse
@@ -91,7 +89,7 @@ class Access(Objects):
         return self.get(path)[start : start + size_bytes]
 
     def put(self, path, data, *, is_new=False):
-        data, bucket = data.read_bytes() if isinstance(data, Path) else data, self._bucket
+        data, bucket = data if isinstance(data, bytes) else data.read_at(0, 1 << 40), self._bucket
         self._request()
         if is_new and path in bucket.objects:
             raise ObjectExists(f"{path} exists")

@@ -8,8 +8,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.watch.history import History
 from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.records.segment import DamagedRecord
-from actcd.storage.schema import StorageError
+from actcd.storage.schema import DamagedRecord, StorageError
 
 KEYS_COUNT = 3000
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import subprocess
+import sys
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -73,9 +75,10 @@ def test_a_foreign_database_is_refused(tmp_path: Path) -> None:
 def test_a_locked_database_is_refused_with_its_path(tmp_path: Path) -> None:
     """Starting a second process on the same data directory is the most common operating mistake."""
     backend = open_leveldb(tmp_path)
-    with pytest.raises(StorageError, match=f"{tmp_path.name} cannot be opened"):
-        open_leveldb(tmp_path)
+    program = "import pathlib, actcd.storage.leveldb as it; it.open_leveldb(pathlib.Path(input()))"
+    done = subprocess.run([sys.executable, "-c", program], input=bytes(tmp_path), capture_output=True, check=False)
     backend.close()
+    assert b"StorageError: the store cannot use %b/LOCK" % bytes(tmp_path) in done.stderr
 
 
 def test_files_of_the_database_are_private(tmp_path: Path) -> None:

@@ -29,7 +29,8 @@ from actcd.core.raft.messages import HardState
 from actcd.core.steps import finish
 from actcd.core.types import MemberId, Term
 from actcd.daemon.bootstrap.datadir import take
-from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, BootstrappedServer, bootstrap_storage
+from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrappedServer, bootstrap_storage
 from actcd.daemon.wiring.storage import take_snapshot
 from actcd.files.filesystem import PosixFileSystem
 from actcd.proto.rpc_pb2 import DeleteRangeRequest

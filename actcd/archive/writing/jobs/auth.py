@@ -60,7 +60,8 @@ class AuthActor(Job):
 
     @override
     def step(self) -> float:
-        if self._made is None:
+        if self._made is None or self._made.file.closed:
+            self._made = None
             try:
                 self._poll()
             except (InvalidRequest, PermissionDenied, Unauthenticated) as error:

@@ -43,9 +43,9 @@ class BaseActor(Job):
         world, order = self.world, self._order
         if order is None:
             return
-        made = self._made = self._made or self._maker.base(
-            order.known, order.stamp, lambda: max(order.time_ms, world.clocks().wall_ms)
-        )
+        if self._made is None or self._made.file.closed:
+            self._made = self._maker.base(order.known, order.stamp, lambda: max(order.time_ms, world.clocks().wall_ms))
+        made = self._made
         made.upload(world.objects)
         self._order = self._made = None
         self.tell(BaseArchived(made.entry, made.auth))

@@ -5,6 +5,7 @@ from obstore.store import MemoryStore
 
 from actcd.archive.buckets.objects import Bucket, Folder, open_objects
 from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists, ObjectsError
+from actcd.files.checksums import ScratchFile
 
 
 @pytest.fixture(params=["folder", "bucket"])
@@ -14,8 +15,8 @@ def objects(request, tmp_path):
 
 def test_objects_are_written_read_and_deleted(objects, tmp_path):
     assert objects.list() == []
-    source = tmp_path / "source"
-    source.write_bytes(b"from a file")
+    source = ScratchFile(tmp_path)
+    source.append(b"from a file")
     objects.put("a/one", b"12345")
     objects.put("a/two", source)
     objects.put("b", b"")
