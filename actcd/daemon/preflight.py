@@ -21,8 +21,8 @@ from actcd.config.validation import NOT_FILES, validate_bootstrap
 from actcd.core.seats.survey import names
 from actcd.core.secret import without_secrets
 from actcd.daemon.bootstrap.datadir import Content, DataDirectoryError, identify
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.root_password import read_root_password
-from actcd.daemon.bootstrap.storage import BootstrapError
 from actcd.daemon.listeners.peer_dialer import proxies_of
 from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE, resolve
 from actcd.daemon.process.tracing import NoTracing, start_tracing

@@ -6,7 +6,7 @@ for the daemon, and daemon/embed.py for a member inside another program.
 
 from __future__ import annotations
 
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from random import Random, SystemRandom
 from typing import TYPE_CHECKING, Protocol
@@ -18,10 +18,12 @@ from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.cluster_search import ClusterSearch
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
 from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.existing_cluster import JoinError
 from actcd.daemon.bootstrap.kept_history import KeptHistory
 from actcd.daemon.bootstrap.root_password import root_password_hash
-from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, bootstrap_storage
+from actcd.daemon.bootstrap.storage import BootstrapEnv, bootstrap_storage
+from actcd.daemon.disk_faults import disk_fault_in
 from actcd.daemon.listeners.engines import (
     ClientListener,
     PeerListener,
@@ -47,12 +49,15 @@ from actcd.daemon.wiring.placement import placement_of
 from actcd.daemon.wiring.token_provider import new_token_provider
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem, UnsyncedFileSystem
+from actcd.files.held_folder import HeldFolder
 from actcd.net.tls.context import TlsConfigurationError
 from actcd.release import COMMIT, VERSION
 from actcd.services.http.access_control import ListenerRole
 from actcd.services.tokens.provider import JwtKeyError
 from actcd.storage.bbolt.export import Export
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.leveldb_errors import store_errors
+from actcd.storage.leveldb_mappings import use_up_mappings
 from actcd.storage.schema import StorageError
 from actcd.wal.background_sync import THREAD, BackgroundSync, probe_backend
 from actcd.wal.errors import WalError
@@ -134,6 +139,7 @@ def launch(
     proxies = forward_proxies(config)
     with named_files(), ExitStack() as resources:
         directory = take_directory(config, logger, resources)
+        host.disk_fault_in = partial(disk_fault_in, directory.db)
         search = ClusterSearch(config, directory, given_up, logger)
         search.ask_dns()
         trace = tracing_of(config, resources)
@@ -222,12 +228,16 @@ def load_storage(
 ) -> BootstrappedServer:
     """Open or create the log and the store on the real disk.  *resources* closes the store."""
     durable = not search.config.unsafe.unsafe_no_fsync
-    files = PosixFileSystem() if durable else UnsyncedFileSystem()
+    held = [resources.enter_context(closing(HeldFolder(path))) for path in (directory.member, directory.wal)]
+    files = PosixFileSystem(held) if durable else UnsyncedFileSystem(held)
+    if not use_up_mappings(directory.member):
+        logger.warning("found no temporary folder, so LevelDB maps its tables and may miss their damage")
     open_store = partial(open_leveldb, durable=durable, on_trial=True)
     env = search.completed(BootstrapEnv(files, open_store, Random(), begin=None if seat is None else seat.begin))
     if injector is not None:
         env = injector.bootstrap_env(env)
-    booted = bootstrap_storage(search.config, directory, env, logger)
+    with store_errors(directory.db):
+        booted = bootstrap_storage(search.config, directory, env, logger)
     resources.callback(booted.applier.close)
     log_bootstrap_result(booted, logger)
     return booted

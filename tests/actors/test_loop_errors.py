@@ -13,7 +13,7 @@ from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
 from actcd.daemon.process.call_crashes import QUIET_S, CallCrashes
 from actcd.net import supervision
 from actcd.storage import plyvel
-from actcd.storage.records.segment import DamagedRecord
+from actcd.storage.schema import DamagedRecord
 
 
 def broken(*_):

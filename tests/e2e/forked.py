@@ -53,11 +53,21 @@ class ForkedProcess:
     """The part of subprocess.Popen that tests need, for a process that runs `python -m actcd`."""
 
     def __init__(
-        self, arguments: Sequence[str], environment: Mapping[str, str], log: Path, errors: Path | None = None
+        self,
+        arguments: Sequence[str],
+        environment: Mapping[str, str],
+        log: Path,
+        errors: Path | None = None,
+        target=None,
     ) -> None:
-        """Start the process. Its output is appended to *log*, its standard error to *errors* if that is given."""
+        """Start the process. Its output is appended to *log*, its standard error to *errors* if that is given.
+
+        *target* replaces run().
+        """
         log.touch()
-        self._process = SERVER.Process(target=run, args=(arguments, dict(environment), log, errors or log), daemon=True)
+        self._process = SERVER.Process(
+            target=target or run, args=(arguments, dict(environment), log, errors or log), daemon=True
+        )
         self._process.start()
         self._lock = Lock()
         assert self._process.pid is not None, "it was started"

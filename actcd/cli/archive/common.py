@@ -19,6 +19,7 @@ from actcd.archive.timelines.retention import Policy
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
 from actcd.cli.tools.commands import Option, Word, number_option, switch
 from actcd.config.errors import BadValue
+from actcd.files.errors import error_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -147,7 +148,7 @@ def reported(*kinds: type[Exception]) -> Iterator[None]:
     except ArchiveError as error:
         raise CommandError(str(error)) from error
     except OSError as error:
-        raise CommandError(f"{error.filename}: {error.strerror}" if error.filename else str(error)) from error
+        raise CommandError(error_text(error)) from error
     except KeyboardInterrupt:
         raise CommandError("interrupted", EXIT_INTERRUPTED) from None
     finally:

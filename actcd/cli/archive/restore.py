@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import sys
-import tempfile
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -26,7 +24,8 @@ from actcd.cli.archive.common import (
 )
 from actcd.cli.archive.points import chosen_point
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
-from actcd.cli.data.restore import RestoreError, check, restore
+from actcd.cli.data.new_directory import RestoreError
+from actcd.cli.data.restore import restore
 from actcd.cli.tools.commands import Command, switch
 from actcd.cli.tools.output import Progress, put_line
 from actcd.cli.tools.restoring import (
@@ -40,7 +39,8 @@ from actcd.cli.tools.restoring import (
 from actcd.core.sizes import human_size
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem
-from actcd.files.replace import put_in_place
+from actcd.files.replace import put_in_place, rename_to_new
+from actcd.files.unfinished import unfinished_folder
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.schema import StorageError
 from actcd.wal.errors import WalError
@@ -72,27 +72,27 @@ def _to_file(given: Invocation, url: str, path: Path, progress: Progress) -> Non
         raise RestoreError(f"{path} exists: choose another name, or remove it")
     if not path.parent.is_dir():
         raise RestoreError(f"the folder {path.parent} does not exist")
-    with tempfile.TemporaryDirectory(prefix=f".{path.name}-", dir=path.parent) as folder:
-        plan = _prepared(given, url, Path(folder), path, progress)
-        size_bytes = save_state(plan, Path(folder) / "snapshot", progress)
-        path.touch(0o600, exist_ok=False)  # so that the rename replaces no other file
-        put_in_place(Path(folder) / "snapshot", path)
+    with unfinished_folder(path.parent) as folder:
+        plan = _prepared(given, url, folder, path, progress)
+        size_bytes = save_state(plan, folder / "snapshot", progress)
+        put_in_place(folder / "snapshot", path, rename_to_new)
     put_line(f"saved {described(plan.point)} as {path}: {human_size(size_bytes)}")
 
 
 def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
-    options = restore_options(given, Path(), skip_hash_check=True)
-    check(options)
-    target = options.data_dir.absolute()  # if it is a volume, its parent may be small or read-only
-    existing = next(each for each in (target, *target.parents) if each.is_dir())
-    with tempfile.TemporaryDirectory(prefix=f".{options.data_dir.name}-", dir=existing) as folder:
-        options = replace(options, snapshot=Path(folder) / "snapshot")
-        plan = _prepared(given, url, Path(folder), options.data_dir, progress)
-        save_state(plan, options.snapshot, progress)
-        restored = restore(options, PosixFileSystem(), progress)
-    put_restored(described(plan.point), options, restored)
+    options = restore_options(given, Path(), skip_hash_check=False)
+    plans: list[Plan] = []
+
+    def make_snapshot(folder: Path) -> Path:
+        plans.append(_prepared(given, url, folder, options.data_dir, progress))
+        save_state(plans[0], folder / "snapshot", progress)
+        return folder / "snapshot"
+
+    restored = restore(options, PosixFileSystem(), progress, make_snapshot)
+    point = plans[0].point
+    put_restored(described(point), options, restored)
     if "," in given[INITIAL_CLUSTER]:
-        point = plan.point  # the revision alone would select later users and roles
+        # The revision alone would select later users and roles.
         same = f'--at "{show_moment(point.requested_ms)}"' if point.requested_ms else f"--revision {point.revision}"
         sys.stderr.write(f"note: restore the other members with --timeline {point.timeline} {same}, too\n")
 

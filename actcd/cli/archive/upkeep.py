@@ -25,6 +25,7 @@ from actcd.cli.tools.commands import Command
 from actcd.cli.tools.output import Progress, put_line
 from actcd.core.mvcc.upkeep.compaction import NEVER
 from actcd.core.sizes import human_size
+from actcd.files.unfinished import unfinished_folder
 from actcd.proto.rpc_pb2 import HashKVRequest, HashKVResponse
 
 if TYPE_CHECKING:
@@ -69,15 +70,15 @@ def _prune(given: Invocation) -> None:
 def _verify(given: Invocation) -> None:
     url, _ = place(given)
     faults = []
-    with reported(), Progress() as progress, tempfile.TemporaryDirectory(prefix="actcd-verify-") as folder:
+    with reported(), Progress() as progress, unfinished_folder(Path(tempfile.gettempdir())) as folder:
         archive = opened(url, given)
-        copies = Copies(archive.objects, Path(folder))
+        copies = Copies(archive.objects, folder)
         for timeline in archive.timelines:
             for fault in verify(archive.listing, timeline.number, copies, progress):
                 faults.append(fault)
                 put_line(fault)
         try:
-            plan = prepare(archive, archive.point(), Path(folder), progress)
+            plan = prepare(archive, archive.point(), folder, progress)
         except (MissingKey, ObjectsError):
             raise
         except ArchiveError as error:

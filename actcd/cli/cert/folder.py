@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import datetime as dt
 import os
-import secrets
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.cli.cert.authority import Authority, browser_file, holder_of, is_pair, new_authority, new_key
 from actcd.cli.tools.offline import NotUsable
 from actcd.daemon.tls.x509 import validity_of
+from actcd.files.filesystem import exists
 from actcd.files.owners import as_owner, make_folder, model_for
-from actcd.files.replace import replacing
+from actcd.files.replace import put_in_place, rename_to_new, replacing
+from actcd.files.streams import read_file
+from actcd.files.unfinished import PART, Unfinished
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -47,16 +49,18 @@ class Folder:
         is_new = not any(map(os.path.lexists, (certificate, key, *path.glob("*/member.pem"))))
         if is_new and renews:
             raise NotUsable(f"{path} has no CA. To renew, give the folder of the cluster's CA with --dir")
+        pending = path / f"ca.pem{PART}"  # written before the key, which alone would block the next run
         if is_new:
             private = new_key()
             make_folder(path, model_for(path))
+            _write(pending, new_authority(private), _PUBLIC, path, replaces=True)
             _write(key, private, _PRIVATE, None)  # no service needs it
-            with _removed_on_failure(key):  # a key alone would block the next run
-                _write(certificate, new_authority(private), _PUBLIC, path)
+        if exists(pending) and not exists(certificate):
+            put_in_place(pending, certificate)
         for missing in (each for each in (key, certificate) if not each.exists()):
             raise NotUsable(f"{missing} is missing. Put it back, or give another --dir for a new CA")
         with _content_of(certificate, key):
-            self.authority = Authority(certificate.read_bytes(), key.read_bytes())
+            self.authority = Authority(read_file(certificate), read_file(key))
         if self.authority.until <= dt.datetime.now(dt.UTC):
             raise NotUsable(f"{certificate} has expired. Give another --dir for a new CA")
         self.own = Files(certificate, key, "new" if is_new else "unchanged", self.authority.until)
@@ -65,7 +69,7 @@ class Folder:
         """Yield the hosts that members have besides their own, so that renewed and new certificates get them, too."""
         for certificate in sorted(self._path.glob("*/member.pem")):
             with _content_of(certificate):
-                yield from holder_of(certificate.read_bytes()).hosts[1:]
+                yield from holder_of(read_file(certificate)).hosts[1:]
 
     def users(self) -> list[str]:
         """Return the names of the users that have a certificate here."""
@@ -82,9 +86,9 @@ class Folder:
         if not key.exists():
             _write(key, new_key(), _PRIVATE, model)
         with _content_of(certificate, key):
-            private, state = key.read_bytes(), "new"
+            private, state = read_file(key), "new"
             if certificate.exists():
-                old = certificate.read_bytes()
+                old = read_file(certificate)
                 if not self.authority.has_signed(old):
                     raise NotUsable(f"{certificate} is not signed by {self.own.certificate}. Move it away, and repeat")
                 had, until = holder_of(old), validity_of(old)[1]
@@ -102,7 +106,7 @@ class Folder:
         """Keep a file beside a user's certificate that browsers import, and return its path."""
         path = user.certificate.with_suffix(".p12")
         if user.state != "unchanged" or not path.exists():
-            content = browser_file(user.certificate.read_bytes(), user.key.read_bytes())
+            content = browser_file(read_file(user.certificate), read_file(user.key))
             _write(path, content, _PRIVATE, self.own.key, replaces=True)
         return path
 
@@ -115,31 +119,16 @@ def _content_of(*files: Path) -> Iterator[None]:
         raise NotUsable(f"cannot use {' with '.join(map(str, files))}: {error}") from error
 
 
-@contextmanager
-def _removed_on_failure(path: Path) -> Iterator[None]:
-    try:
-        yield
-    except BaseException:  # also Ctrl-C
-        path.unlink()
-        raise
-
-
 def _write(path: Path, content: bytes, mode: int, model: Path | None, *, replaces: bool = False) -> None:
     """Write a file atomically, because a member may be using it. Root acts as the owner of *model*."""
     make_folder(path.parent, model)
     try:
-        part, rename = f".{secrets.token_hex(8)}", None if replaces else _rename_to_new
         with (
             as_owner(model, path.parent) as folder,
-            replacing(folder / path.name, part=folder / part, rename=rename) as file,
+            Unfinished(folder) as part,
+            replacing(folder / path.name, part=part, rename=None if replaces else rename_to_new) as file,
         ):
             os.fchmod(file.fileno(), mode)
             file.write(content)
     except OSError as error:
         raise OSError(error.errno, error.strerror, str(path)) from error  # not the temporary name
-
-
-def _rename_to_new(part: Path, path: Path) -> None:
-    path.touch(_PRIVATE, exist_ok=False)
-    with _removed_on_failure(path):
-        part.replace(path)

@@ -13,6 +13,7 @@ from actcd.cli.names import GLOBAL_FLAGS, MODULES, SNAPSHOT, command_first, flag
 from actcd.cli.tools.commands import BadArguments, BadChoice, BadFlag, HelpWanted, read
 from actcd.cli.tools.output import put_line
 from actcd.core.secret import without_secrets
+from actcd.files.errors import error_text
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -57,8 +58,8 @@ def run(arguments: Sequence[str], environ: Mapping[str, str]) -> int:
         return _failed(str(error), next(code for kind, code in kinds if isinstance(error, kind)))
     except CommandError as error:
         return _failed(str(error), error.exit_code)
-    except PermissionError as error:
-        return _failed(str(error), EXIT_FAILED)
+    except OSError as error:
+        return _failed(error_text(error), EXIT_FAILED)
     except UnicodeEncodeError as error:  # keys and values can be any bytes, but names of users and members cannot
         return _failed(f"{os.fsencode(error.object)!r} is not UTF-8", EXIT_FAILED)
     return 0

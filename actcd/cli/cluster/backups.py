@@ -36,8 +36,7 @@ class Backup(NamedTuple):
     snapshot: Path
     description: str
     """The source, its cluster and the moment, as far as the backup records them."""
-    is_checked: bool
-    """Whether the snapshot's hash needs no check."""
+    skips_hash_check: bool = False
     cluster: Predecessor | None = None
     """The cluster of the archive that the restored one continues."""
     warnings: tuple[str, ...] = ()
@@ -82,7 +81,7 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
         cluster = unless_running(own := configured())
         warn_if_foreign("the data", saved.cluster_id, own)
         text = f"the data in {path.absolute()} (cluster {saved.cluster_id:x}, {_last_written(*data.wal.glob('*.wal'))})"
-        return Backup(snapshot, text, is_checked=True, cluster=cluster, warnings=tuple(warnings))
+        return Backup(snapshot, text, cluster=cluster, warnings=tuple(warnings))
     if path.is_file():
         text = f"the snapshot {path.absolute()} (cluster not recorded, {_last_written(path)})"
         return Backup(path, text, given[_SKIP_HASH], unless_running(configured()), tuple(warnings))
@@ -105,7 +104,7 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
     known = f"{source_id:x}" if source_id else "not recorded"
     place = Path(local).absolute() if local else archive.objects.url
     text = f"the archive {place} (cluster {known}, {described(plan.point)})"
-    return Backup(snapshot, text, is_checked=True, cluster=cluster, warnings=tuple(warnings))
+    return Backup(snapshot, text, cluster=cluster, warnings=tuple(warnings))
 
 
 def _last_written(*files: Path) -> str:

@@ -43,7 +43,7 @@ from actcd.core.seats.recovery import (
     predecessor_on,
     restore_waits_for,
 )
-from actcd.daemon.bootstrap.storage import BootstrapError
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.seats.folder import Ids, SeatFolder
 from actcd.daemon.seats.new_ids import draw_ids, random_id
 from actcd.files.filesystem import PosixFileSystem
@@ -83,7 +83,7 @@ def _recover(given: Invocation) -> None:
         plan_recovery(name, ask_cluster(config)[0])  # members may have returned while a person read this
         with folder.staging() as new, _held(folder):
             check_held(name, ask_cluster(config)[0], survey)
-            backup = Backup(new.path.with_name("snapshot"), f"the data of {name}", is_checked=True)
+            backup = Backup(new.path.with_name("snapshot"), f"the data of {name}")
             saved = save_whole_log(config, folder, backup.snapshot)
             if saved.fault:
                 raise Refused(
@@ -183,7 +183,7 @@ def _build(config: Config, new: SeatFolder, backup: Backup, bump: int, seen_revi
         clustering.initial_cluster,
         clustering.initial_cluster_token,
         clustering.initial_advertise_peer_urls,
-        skip_hash_check=backup.is_checked,
+        skip_hash_check=backup.skips_hash_check,
         revision_bump=bump,
         seen_revision=seen_revision,
     )

@@ -37,14 +37,18 @@ from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
 from actcd.core.wire import tags
 from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE, ETCD_ORIGINAL
 from actcd.files.datasync import sync_path
-from actcd.files.filesystem import PosixFileSystem
+from actcd.files.filesystem import DISK, PosixFileSystem, files_in
 from actcd.files.owners import make_folder
+from actcd.files.replace import put_in_place
+from actcd.files.streams import copy_file
+from actcd.files.unfinished import Unfinished, unfinished_folder
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.leveldb_errors import store_errors
 from actcd.wal.codec import decode_change
 from actcd.wal.log import exists
-from actcd.wal.recovery import recover
+from actcd.wal.recovery import read_log, recover
 from actcd.wal.snapshots import Snapshotter
 
 if TYPE_CHECKING:
@@ -102,8 +106,7 @@ def to_actcd(
     def fill(path: Path, log: MemberLog) -> Converted:
         if not force:
             _refuse_v2_keys(log, data_dir)
-        backend = open_leveldb(path)
-        with closing(backend):
+        with store_errors(path), closing(open_leveldb(path)) as backend:
             import_into(bbolt, backend, progress)
             store = Store.open(backend)
             if not force:
@@ -115,13 +118,13 @@ def to_actcd(
     if output is not None:
         return _convert(data_dir, wal_dir, output, lambda made, log: fill(made / "db", log))
 
-    def take_over() -> None:
+    def take_over(part: Path) -> None:
         shutil.rmtree(member / "db", ignore_errors=True)  # from the time before the migration to etcd
-        (member / "db.part").rename(member / "db")
+        part.rename(member / "db")
         sync_path(member)
         bbolt.rename(member / KEPT_BBOLT)
 
-    return _convert_in_place(data_dir, wal_dir, member / "db.part", fill, take_over)
+    return _convert_in_place(data_dir, wal_dir, fill, take_over)
 
 
 def copy_original(data_dir: Path, wal_dir: Path) -> Path:
@@ -133,16 +136,13 @@ def copy_original(data_dir: Path, wal_dir: Path) -> Path:
     copy = data_dir / ETCD_ORIGINAL / time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(bbolt.stat().st_mtime))
     if not copy.exists():
         _expect_log(wal_dir)
-        part = copy.with_name("part")
-        _remove(part)  # from an interrupted attempt
-        try:
+        make_folder(copy.parent, None, 0o777)
+        with unfinished_folder(copy.parent) as part:
             _copy_log(data_dir, wal_dir, part)
-            shutil.copy2(bbolt, part / "member" / "snap")
+            copy_file(bbolt, part / "member" / "snap" / "db")
             give_to_owner(data_dir / "member", copy.parent)
             _sync_tree(part)
             part.rename(copy)
-        finally:
-            _remove(part)
     sync_path(copy.parent)
     sync_path(data_dir)
     return copy
@@ -154,25 +154,26 @@ def to_etcd(store: Store, data_dir: Path, wal_dir: Path, output: Path | None) ->
     Raises the exceptions of to_actcd(), and then leaves everything unchanged.
     """
 
-    def fill(path: Path, wal: Path, log: MemberLog) -> Converted:
+    def fill(path: Path, wal: Path, snap: Path, log: MemberLog) -> Converted:
         converted = _converted(store, log)
-        _cover_higher_version(store, log, wal, path.parent)
+        _cover_higher_version(store, log, wal, snap)
         export(store.view(), path)
         return converted
 
     if output is not None:
-        return _convert(data_dir, wal_dir, output, lambda made, log: fill(made / "snap" / "db", made / "wal", log))
+        return _convert(
+            data_dir, wal_dir, output, lambda made, log: fill(made / "snap" / "db", made / "wal", made / "snap", log)
+        )
     member = data_dir / "member"
     _sync_tree(member / "db")  # make the store durable that the snapshots refer to
-    part = member / "snap" / "tmp-db"  # both servers remove files with such names when they start
 
-    def take_over() -> None:
+    def take_over(part: Path) -> None:
         part.rename(member / "snap" / "db")
         sync_path(member / "snap")
         shutil.rmtree(member / "db")
         (member / "reserve").unlink(missing_ok=True)
 
-    return _convert_in_place(data_dir, wal_dir, part, lambda made, log: fill(made, wal_dir, log), take_over)
+    return _convert_in_place(data_dir, wal_dir, lambda made, log: fill(made, wal_dir, member / "snap", log), take_over)
 
 
 def keep_level(store: Store) -> str:
@@ -226,30 +227,20 @@ def _version_in(entry: Entry) -> str:
 def _convert_in_place(
     data_dir: Path,
     wal_dir: Path,
-    part: Path,
     fill: Callable[[Path, MemberLog], Converted],
-    take_over: Callable[[], None],
+    take_over: Callable[[Path], None],
 ) -> Converted:
     _expect_log(wal_dir)
-    _remove(part)  # from an interrupted attempt
-    try:
-        converted = fill(part, read_log(wal_dir, data_dir / "member" / "snap"))
-        give_to_owner(data_dir / "member", part)
+    member = data_dir / "member"
+    with Unfinished(member) as part:
+        converted = fill(part, member_log(wal_dir, member / "snap"))
+        _repair_log(wal_dir, member / "snap")
+        give_to_owner(member, part)
         _sync_tree(part)
-    except BaseException:
-        _remove(part)
-        raise
-    take_over()
-    sync_path(data_dir / "member" / "snap")
-    sync_path(data_dir / "member")
+        take_over(part)
+    sync_path(member / "snap")
+    sync_path(member)
     return converted
-
-
-def _remove(path: Path) -> None:
-    if path.is_dir():
-        shutil.rmtree(path)
-    else:
-        path.unlink(missing_ok=True)
 
 
 def _expect_log(wal_dir: Path) -> None:
@@ -261,34 +252,28 @@ def _convert(data_dir: Path, wal_dir: Path, output: Path, fill: Callable[[Path, 
     if output.exists():
         raise NotConvertible(f"{output} exists: choose another output directory")
     _expect_log(wal_dir)
-    building = output.with_name(f"{output.name}.part")
-    if building.exists():
-        raise NotConvertible(f"{building} exists, from an interrupted attempt: remove it first")
-    try:
+    make_folder(output.parent, None, 0o777)
+    with unfinished_folder(output.parent) as building:
         member = building / "member"
         _copy_log(data_dir, wal_dir, building)
-        converted = fill(member, read_log(member / "wal", member / "snap"))
+        converted = fill(member, member_log(member / "wal", member / "snap"))
+        _repair_log(member / "wal", member / "snap")
         give_to_owner(data_dir / "member", building)
         _sync_tree(building)
-        building.rename(output)
-        sync_path(output.parent)
-    except BaseException:
-        shutil.rmtree(building, ignore_errors=True)
-        raise
+        put_in_place(building, output)
     return converted
 
 
 def _copy_log(data_dir: Path, wal_dir: Path, building: Path) -> None:
-    """Create the data directory *building* with the log and the snapshot files, but without a store."""
+    """Fill the data directory *building* with the log and the snapshot files, but without a store."""
     member = building / "member"
-    make_folder(building.parent, None, 0o777)
-    for path in (building, member, member / "snap", member / "wal"):
+    for path in (member, member / "snap", member / "wal"):
         path.mkdir(mode=DIRECTORY_MODE)
-    for path in sorted(wal_dir.glob("*.wal")):
-        shutil.copy2(path, member / "wal" / path.name)
+    for path in files_in(wal_dir, "*.wal"):
+        copy_file(path, member / "wal" / path.name)
     for pattern in _SNAPSHOT_FILES:
-        for path in sorted((data_dir / "member" / "snap").glob(pattern)):
-            shutil.copy2(path, member / "snap" / path.name)
+        for path in files_in(data_dir / "member" / "snap", pattern):
+            copy_file(path, member / "snap" / path.name)
 
 
 def _settle_members(store: Store, log: MemberLog) -> None:
@@ -357,12 +342,15 @@ def _refuse_newer(store: Store) -> None:
             )
 
 
-def read_log(wal_dir: Path, snap_dir: Path) -> MemberLog:
-    """Load the log and snapshots like a start does, which removes a torn record.  Raises WalError or OSError."""
-    fs = PosixFileSystem()
-    wal, replay, start, snapshot = recover(wal_dir, fs, Snapshotter(snap_dir, fs, 0))
-    wal.close()
-    return MemberLog(replay.metadata, snapshot, start[0], replay.entries)
+def member_log(wal_dir: Path, snap_dir: Path) -> MemberLog:
+    """Read the log and snapshots like a start does, but change no file.  Raises WalError or OSError."""
+    snapshot, replay = read_log(wal_dir, DISK, Snapshotter(snap_dir, DISK, 0))
+    return MemberLog(replay.metadata, snapshot, snapshot.metadata.index if snapshot else 0, replay.entries)
+
+
+def _repair_log(wal_dir: Path, snap_dir: Path) -> None:
+    """Remove a torn record, as a start does once it knows that the log matches the store."""
+    recover(wal_dir, DISK, Snapshotter(snap_dir, DISK, 0)).log.close()
 
 
 def _converted(store: Store, log: MemberLog) -> Converted:
@@ -378,6 +366,7 @@ def _converted(store: Store, log: MemberLog) -> Converted:
     return Converted(log.metadata, store.revision, store.applied_index, last, version)
 
 
-def _sync_tree(folder: Path) -> None:
-    for path in (folder, *folder.rglob("*")):
-        sync_path(path)
+def _sync_tree(top: Path) -> None:
+    for path in files_in(top, "*"):
+        _sync_tree(path)
+    sync_path(top)

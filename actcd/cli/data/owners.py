@@ -21,21 +21,24 @@ if TYPE_CHECKING:
 _READ: Final = os.O_RDONLY | os.O_NONBLOCK
 
 
-def give_to_owner(model: Path, made: Path) -> None:
-    """If this is root, give its files in and below *made* to the owner of *model*, or print that it cannot.
+def give_to_owner(model: Path, *made: Path, is_quiet: bool = False) -> None:
+    """If this is root, give its files in and below *made* to the owner of *model*, or print once that it cannot.
 
     A volume keeps its own entries. The system refuses without capabilities, for an owner outside the user namespace,
     and on many network shares.
     """
     if os.geteuid() or not (owner := model.stat()).st_uid:
         return
-    try:
-        with suppress(FileNotFoundError), ExitStack() as opened:
-            _give_tree(_enter(made, owner.st_uid, opened), owner)
-    except OSError as error:
-        sys.stderr.write(
-            f"note: in {made}, the files still belong to root, which may not give them away: {error.strerror}\n"
-        )
+    for top in made:
+        try:
+            with suppress(FileNotFoundError), ExitStack() as opened:
+                _give_tree(_enter(top, owner.st_uid, opened), owner)
+        except OSError as error:
+            if not is_quiet:
+                sys.stderr.write(
+                    f"note: in {top}, the files still belong to root, which may not give them away: {error.strerror}\n"
+                )
+            is_quiet = True
 
 
 def _enter(path: Path, user_id: int, opened: ExitStack) -> int:

@@ -6,38 +6,44 @@ snapshot: later ones may depend on it, so none is skipped.
 
 from __future__ import annotations
 
-import hashlib
 import shlex
-import shutil
 import sys
 from collections import Counter
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from functools import partial
-from pathlib import Path
 from random import Random
-from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import structlog
 
-from actcd.cli.tools.offline import Kind, NotUsable, Place, lock_store
+from actcd.cli.tools.offline import Kind, NotUsable, Place, lock_store, open_copy
 from actcd.cli.tools.requests import request_name
 from actcd.config.schema import Config
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX
+from actcd.core.mvcc.store import Store
 from actcd.core.printable import printable
 from actcd.core.seats.report import State
-from actcd.daemon.bootstrap.datadir import take
-from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, bootstrap_storage
+from actcd.daemon.bootstrap.continuity import how_to_rescue
+from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
+from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.storage import BootstrapEnv, bootstrap_storage
 from actcd.daemon.seats.folder import SeatFolder
-from actcd.files.filesystem import UnsyncedFileSystem
+from actcd.files.bad_blocks import copy_readable
+from actcd.files.filesystem import UnsyncedFileSystem, exists, files_in
 from actcd.files.replace import put_in_place
+from actcd.files.unfinished import unfinished_folder
+from actcd.storage import plyvel
 from actcd.storage.bbolt.export import export
+from actcd.storage.hard_links import FOLDER_NAME
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.leveldb_errors import store_errors
 from actcd.storage.schema import StorageError
 from actcd.wal.errors import WalError
 from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
+    from pathlib import Path
 
     from actcd.core.raft.messages import Entry
 
@@ -62,18 +68,41 @@ class _Unappliable(Exception):
 
 def save_stopped(folder: SeatFolder, path: Path, config: Config | None = None, end_index: int = 0) -> Saved:
     """Check and lock *folder*, and call `save_whole_log`."""
+    with _locked(folder):
+        if not files_in(folder.wal, "*.wal"):
+            raise NotUsable(
+                f"{folder.wal} has no log. If it is elsewhere, use `actcd snapshot save` with --wal-dir. If it is "
+                f"lost, {how_to_rescue(folder.path)}"
+            )
+        return save_whole_log(config or Config(), folder, path, end_index)
+
+
+def save_without_log(folder: SeatFolder, path: Path) -> int:
+    """Create the snapshot *path* from the store alone; return its revision. Raises NotUsable, StorageError, OSError."""
+    with _locked(folder), unfinished_folder(path.parent) as work:
+        store = folder.member / "db"
+        _copy(store, work / "db")
+        with open_copy(store, work / "db") as backend:
+            if not int.from_bytes(backend.get(APPLIED_INDEX) or b""):
+                raise NotUsable(f"the store in {store} is empty or incomplete, so it cannot be saved without its log")
+            view = Store.open(backend).view()
+            export(view, work / "snapshot", with_hash=True)
+        put_in_place(work / "snapshot", path)
+        return view.revision
+
+
+@contextmanager
+def _locked(folder: SeatFolder) -> Iterator[None]:
     if (etcds := folder.snap / "db").is_file():
         raise NotUsable(f"{folder.path} is etcd's: restore its file {etcds} with --skip-hash-check")
-    if not (folder.member / "db").is_dir():
+    if not exists(folder.member / "db"):
         raise NotUsable(f"{folder.path} is not a data directory: it has no member/db")
-    if not any(folder.wal.glob("*.wal")):
-        raise NotUsable(f"{folder.wal} has no log. If it is elsewhere, use `actcd snapshot save` with --wal-dir")
     with ExitStack() as locked:
         try:
             locked.enter_context(lock_store(Place(Kind.LEVELDB, folder.member / "db", folder.path), _LOCK_TIMEOUT_S))
         except NotUsable as error:
             raise NotUsable(f"{folder.path} is in use: stop its member first") from error
-        return save_whole_log(config or Config(), folder, path, end_index)
+        yield
 
 
 def save_whole_log(config: Config, folder: SeatFolder, path: Path, end_index: int = 0) -> Saved:
@@ -84,31 +113,30 @@ def save_whole_log(config: Config, folder: SeatFolder, path: Path, end_index: in
     config = Config(member=config.member, features=config.features._replace(max_learners=sys.maxsize))
     fault = ""
     while True:
-        with TemporaryDirectory(prefix=f".{path.name}-", dir=path.parent) as work:
-            copy, new = SeatFolder(Path(work, "copy")), Path(work, "snapshot")
+        with unfinished_folder(path.parent) as work:
+            copy, new = SeatFolder(work / "copy"), work / "snapshot"
             _copy(folder.wal, copy.wal)
-            if folder.snap.exists():
-                _copy(folder.snap, copy.snap)
+            _copy(folder.snap, copy.snap)
             _copy(folder.member / "db", copy.member / "db")
             try:
-                saved = _save_copy(config, copy, new, end_index)
+                with store_errors(copy.member / "db"):
+                    saved = _save_copy(config, copy, new, end_index)
             except _Unappliable as error:  # it may have left a part of its changes in the copy
                 end_index, fault = error.index, str(error)
                 continue
-            except (BootstrapError, StorageError, WalError) as error:
-                text = str(error).replace(str(copy.wal), str(folder.wal))
-                raise NotUsable(text.replace(str(copy.path), str(folder.path))) from error
-            with new.open("r+b") as file:
-                file.write(hashlib.file_digest(file, "sha256").digest())
+            except (BootstrapError, DataDirectoryError, StorageError, WalError) as error:
+                text = str(error).replace(how_to_rescue(copy.path), how_to_rescue(folder.path))
+                text = text.replace(str(copy.wal), str(folder.wal)).replace(str(copy.path), str(folder.path))
+                raise NotUsable(text) from error
             put_in_place(new, path)
             return saved._replace(fault=fault)
 
 
-def shortcomings(saved: Saved, folder: SeatFolder) -> Iterator[str]:
+def shortcomings(saved: Saved | None, folder: SeatFolder) -> Iterator[str]:
     """Yield sentences on what the snapshot of *folder* lacks."""
     if damage := folder.reason_for(State.DAMAGED):
         yield f"This data was found damaged: {printable(damage)}."
-    if not saved.lacking:
+    if saved is None or not saved.lacking:
         return
     first, last = saved.lacking[0].index, saved.lacking[-1].index
     if saved.fault:
@@ -121,11 +149,11 @@ def shortcomings(saved: Saved, folder: SeatFolder) -> Iterator[str]:
 
 
 def _copy(source: Path, target: Path) -> None:
-    try:
-        shutil.copytree(source, target, ignore=shutil.ignore_patterns(*VOLUME_NAMES, "second-names"))
-    except shutil.Error as error:
-        path, _, reason = error.args[0][0]
-        raise OSError(f"cannot copy {path} for the recovery: {reason}") from error
+    """Copy a folder. Its checksums reveal the bad blocks that matter. Without a sync, a log could lose its end."""
+    target.mkdir(parents=True)
+    for path in files_in(source, "*"):
+        if path.name not in {*VOLUME_NAMES, FOLDER_NAME}:
+            (_copy if path.is_dir() else copy_readable)(path, target / path.name)
 
 
 def _save_copy(config: Config, copy: SeatFolder, path: Path, end_index: int) -> Saved:
@@ -149,13 +177,13 @@ def _save_copy(config: Config, copy: SeatFolder, path: Path, end_index: int) -> 
                 break
             try:
                 applier.apply([entry], booted.raft.term)
-            except (OSError, StorageError):  # the fault of a disk, not of the entry
+            except (OSError, StorageError, plyvel.Error):  # the fault of a disk, not of the entry
                 raise
             except Exception as error:
                 raise _Unappliable(entry.index, error) from error
             applier.take_effects()
             applier.take_changes()
         store.flush(sync=False)
-        export(store.view(), path)
+        export(store.view(), path, with_hash=True)
         lacking = [each for each in entries if each.index > store.applied_index]
         return Saved(booted.metadata.cluster_id, store.revision, store.applied_index, lacking)

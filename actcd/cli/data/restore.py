@@ -1,22 +1,20 @@
 """Creates the data directory of a new member from a snapshot, after the loss of a quorum or to migrate from etcd.
 
-Keys, revisions, leases, users and roles are those of the snapshot.  The given members form a new cluster.  The log is
-created last, in one step, when everything else is durable.  Therefore a directory from an interrupted restore cannot
-start.  Spec: `etcdutl snapshot restore`.
+Keys, revisions, leases, users and roles are those of the snapshot.  The given members form a new cluster.
+cli/data/new_directory.py handles the folders.  Spec: `etcdutl snapshot restore`.
 """
 
 from __future__ import annotations
 
-import shutil
-from contextlib import closing, suppress
-from dataclasses import dataclass
-from pathlib import Path
+from contextlib import closing
+from dataclasses import dataclass, replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from google.protobuf.message import DecodeError
 
 from actcd.cli.data.convert import keep_level
-from actcd.cli.data.owners import give_to_owner
+from actcd.cli.data.new_directory import NewDirectory, RestoreError
 from actcd.config.schema import Config
 from actcd.config.validation import validate_bootstrap
 from actcd.core.alarms.quota import NO_QUOTA
@@ -39,17 +37,17 @@ from actcd.core.mvcc.record import POINTER_TAG, revision_of_row
 from actcd.core.mvcc.store import Store
 from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
 from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
-from actcd.daemon.bootstrap.restored_revision import RESTORED_REVISION, record_restored_revision
+from actcd.daemon.bootstrap.restored_revision import record_restored_revision
 from actcd.daemon.process.system import resolve
-from actcd.files.owners import model_for
 from actcd.storage.bbolt.load import import_into
-from actcd.storage.bbolt.status import check_trailer
+from actcd.storage.bbolt.reader import HashCheck
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.leveldb_errors import store_errors
 from actcd.wal.codec import Metadata, decode_change
-from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
+    from pathlib import Path
 
     from actcd.config.urls import InitialMember, Url
     from actcd.core.mvcc.backend import Backend
@@ -60,10 +58,6 @@ ROOM_MIN = 1 << 48
 """Revisions that must remain after a store's revision is raised: 89 years of 100,000 writes per second."""
 _CLUSTER_VERSION = b"clusterVersion"
 _DOWNGRADE = b"downgrade"
-
-
-class RestoreError(Exception):
-    """The snapshot cannot be restored with these options.  The text is for the operator."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,43 +95,28 @@ class Restored:
     """Sentences with information for the operator."""
 
 
-def restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, int], None]) -> Restored:
+def restore(
+    options: RestoreOptions,
+    fs: FileSystem,
+    progress: Callable[[str, int], None],
+    make_snapshot: Callable[[Path], Path] | None = None,
+) -> Restored:
     """Create the data directory, or leave nothing behind.
 
-    If root runs this, the files get the owner of the data directory, or of the folder in which that is created.
-    *progress* is called with the kind of data that is being written, and the amount.  Raises RestoreError, BoltError,
-    StorageError, WalError or OSError.
+    *progress* is called with the kind of data that is being written, and the amount.  *make_snapshot* writes a snapshot
+    into a temporary folder, which then replaces that of the *options*.  Raises RestoreError, BoltError, StorageError,
+    WalError or OSError.
     """
-    check(options)
-    if not options.skip_hash_check:
-        check_trailer(options.snapshot)
-    member = options.data_dir / "member"
-    made = [path for path in (options.data_dir, options.wal_dir, member) if not path.exists()]
-    model = model_for(options.data_dir)
-    tops = [_first_missing(member), _first_missing(options.wal_dir), options.data_dir / RESTORED_REVISION]
-    try:
-        restored = _restore(options, fs, progress)
-        if model is not None:
-            for top in dict.fromkeys(map(Path.absolute, tops)):
-                give_to_owner(model, top)
-    except BaseException:
-        for path in (*made, member / "snap", member / "db"):
-            shutil.rmtree(path, ignore_errors=True)
-        with suppress(OSError):
-            (options.data_dir / RESTORED_REVISION).unlink(missing_ok=True)
-            for path in (*options.wal_dir.glob("*.wal"), *options.wal_dir.glob("*.tmp")):
-                path.unlink()
-        raise
-    return restored
+    _check_identity(options)
+    with NewDirectory(
+        options.data_dir, options.wal_dir, None if make_snapshot else options.snapshot
+    ).building() as work:
+        if make_snapshot is not None:
+            options = replace(options, snapshot=make_snapshot(work))
+        return _restore(options, work / "db", fs, progress)
 
 
-def _first_missing(path: Path) -> Path:
-    """Return the highest folder that has to be created for *path*; *path* itself if it exists."""
-    return next((each for each in reversed(path.absolute().parents) if not each.exists()), path)
-
-
-def check(options: RestoreOptions) -> None:
-    """Raise RestoreError if the options are invalid, or a directory is not empty."""
+def _check_identity(options: RestoreOptions) -> None:
     config = Config()
     config = config._replace(
         member=config.member._replace(name=options.name),
@@ -150,43 +129,18 @@ def check(options: RestoreOptions) -> None:
     faults = validate_bootstrap(config, resolve)
     if faults:
         raise RestoreError("; ".join(str(fault) for fault in faults))
-    for flag, folder in (("data-dir", options.data_dir), ("wal-dir", options.wal_dir)):
-        if (found := _obstacle(folder, options)) is not None:
-            raise RestoreError(f"{flag} {folder} is not empty: choose another one, or remove {found}")
 
 
-def _obstacle(folder: Path, options: RestoreOptions) -> Path | None:
-    """Return an entry of *folder* that prevents a restore, or None.
-
-    A volume may contain its file system's own entries and the mount point of the log.  The data directory may also
-    contain the snapshot, outside the member's folder.
-    """
-    if not folder.is_dir():
-        return folder if folder.exists() else None
-    for entry in sorted(folder.iterdir()):
-        real = entry.resolve()
-        has_snapshot = options.snapshot.resolve().is_relative_to(real)
-        if entry.name in VOLUME_NAMES or (has_snapshot and folder == options.data_dir and entry.name != "member"):
-            continue
-        leads_to_log = not entry.is_symlink() and options.wal_dir.resolve().is_relative_to(real)
-        if (found := _obstacle(entry, options) if leads_to_log else entry) is not None:
-            return found
-    return None
-
-
-def _restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, int], None]) -> Restored:
+def _restore(options: RestoreOptions, store: Path, fs: FileSystem, progress: Callable[[str, int], None]) -> Restored:
     token = options.initial_cluster_token
     members = [Member.new(each.name, [str(url) for url in each.peer_urls], token) for each in options.initial_cluster]
     local = next(member for member in members if member.name == options.name)
     metadata = Metadata(local.id, cluster_id_of([member.id for member in members]))
     start = first_entries(members)
-    folder = options.data_dir / "member"
-    for path in (folder / "snap", folder / "db", options.wal_dir.parent):
-        fs.make_folder(path)
-    with closing(open_leveldb(folder / "db")) as backend:
-        imported = import_into(
-            options.snapshot, backend, progress, last=lambda: membership_changes(backend, members, start)
-        )
+    hash_check = HashCheck.SKIPPED if options.skip_hash_check else HashCheck.REQUIRED
+    with store_errors(store), closing(open_leveldb(store)) as backend:
+        new_members = partial(membership_changes, backend, members, start)
+        imported = import_into(options.snapshot, backend, progress, new_members, hash_check=hash_check)
         snapshot_revision = Store.open(backend).revision
         newer_version = _newer_version(backend)
         if newer_version:
@@ -209,7 +163,7 @@ def _restore(options: RestoreOptions, fs: FileSystem, progress: Callable[[str, i
         )
         snapshot = applier.raft_snapshot()
     record_restored_revision(fs, options.data_dir, restored.revision)
-    write_log(options.wal_dir, folder / "snap", fs, metadata, start, snapshot.data)
+    write_log(options.wal_dir, options.data_dir / "member" / "snap", fs, metadata, start, snapshot.data)
     return restored
 
 

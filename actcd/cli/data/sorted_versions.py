@@ -7,22 +7,19 @@ merged, so memory does not grow with the number of keys.
 from __future__ import annotations
 
 import marshal
-import os
-from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.record import key_of
 from actcd.core.mvcc.record_parts import is_tombstone
 from actcd.core.usage.disk_usage import KEY_OF, merged
+from actcd.files.checksums import ScratchFile
 from actcd.storage.bbolt.export import KEY_BUCKET
 from actcd.storage.bbolt.load import NotAStore
 from actcd.storage.bbolt.reader import BoltFile
-from actcd.storage.bbolt.status import check_trailer
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
     from pathlib import Path
-    from typing import IO
 
     from actcd.core.usage.disk_usage import Version
 
@@ -36,7 +33,7 @@ _PIECES_PER_RUN: Final = 256
 
 def sorted_versions(path: Path, prefix: bytes, progress: Callable[[str, int, int], None]) -> Iterator[list[Version]]:
     """Yield the versions below *prefix* in the bbolt file at *path*. Raises BoltError or OSError."""
-    with TemporaryFile() as spill:
+    with ScratchFile() as spill:
         runs: list[Iterator[list[Version]]] = []
         total = 0
         for run in _runs(path, prefix, progress):
@@ -44,7 +41,6 @@ def sorted_versions(path: Path, prefix: bytes, progress: Callable[[str, int, int
             runs.append(_read(spill, _write(spill, run)))
             total += len(run)
             run.clear()
-        spill.flush()
         count = 0
         for versions in merged(runs):
             count += len(versions)
@@ -54,8 +50,6 @@ def sorted_versions(path: Path, prefix: bytes, progress: Callable[[str, int, int
 
 def _runs(path: Path, prefix: bytes, progress: Callable[[str, int, int], None]) -> Iterator[list[Version]]:
     with BoltFile(path) as file:
-        if file.trailer_size_bytes:
-            check_trailer(path)
         if KEY_BUCKET not in file.buckets:
             raise NotAStore(f"{path} is a bbolt file, but no store of etcd")
         run: list[Version] = []
@@ -81,12 +75,13 @@ def _runs(path: Path, prefix: bytes, progress: Callable[[str, int, int], None]) 
         yield run
 
 
-def _write(spill: IO[bytes], run: list[Version]) -> list[tuple[int, int]]:
+def _write(spill: ScratchFile, run: list[Version]) -> list[tuple[int, int]]:
     """Append *run* in pieces, and return the offset and the size of each."""
     length = len(run) // _PIECES_PER_RUN + 1
-    return [(spill.tell(), spill.write(marshal.dumps(run[at : at + length]))) for at in range(0, len(run), length)]
+    pieces = (marshal.dumps(run[at : at + length]) for at in range(0, len(run), length))
+    return [(spill.append(piece), len(piece)) for piece in pieces]
 
 
-def _read(spill: IO[bytes], pieces: list[tuple[int, int]]) -> Iterator[list[Version]]:
+def _read(spill: ScratchFile, pieces: list[tuple[int, int]]) -> Iterator[list[Version]]:
     for at, size_bytes in pieces:
-        yield marshal.loads(os.pread(spill.fileno(), size_bytes, at))  # noqa: S302 - our own unnamed file
+        yield marshal.loads(spill.read_at(at, size_bytes))  # noqa: S302 - our own unnamed file

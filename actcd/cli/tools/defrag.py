@@ -6,19 +6,17 @@ Without --data-dir it is the client command for running members.  LevelDB does m
 from __future__ import annotations
 
 import json
-from contextlib import closing
 from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import Command, switch, text_option, without_effect, write_out
-from actcd.cli.tools.offline import LOCK_TIMEOUT, UTL_FORMATS, Kind, find_member, lock_store
+from actcd.cli.tools.offline import LOCK_TIMEOUT, UTL_FORMATS, WAL_DIR, Kind, find_member, lock_store, open_to_change
 from actcd.cli.tools.output import Progress, put_line
 from actcd.core.mvcc.key_encoding import ATTACHED, CURRENT, HISTORY, RECORDS, Bucket
 from actcd.core.sizes import human_size
 from actcd.files.filesystem import PosixFileSystem
-from actcd.storage.leveldb import open_leveldb
 from actcd.storage.reserve import ReserveFile
 
 if TYPE_CHECKING:
@@ -36,12 +34,12 @@ def _defrag(given: Invocation) -> None:
     place = find_member(data_dir, Kind.LEVELDB, advice)
     with interruptible(), lock_store(place, given[LOCK_TIMEOUT], change=True), Progress() as progress:
         ReserveFile(place.store.with_name("reserve"), PosixFileSystem()).give_up()  # the next start creates it again
-        with closing(open_leveldb(place.store)) as backend:
+        with open_to_change(place, given[WAL_DIR]) as backend:
             before = backend.size_bytes()
             for done, (start, stop) in enumerate(pairwise([None, *_BORDERS, None])):
                 backend.compact(start, stop)
                 progress("ranges", done + 1, len(_BORDERS) + 1)
-        with closing(open_leveldb(place.store)) as backend:  # opening the store removes unused files
+        with open_to_change(place, given[WAL_DIR]) as backend:  # opening the store removes unused files
             after = backend.size_bytes()
     if given[_WRITE_OUT] == "json":
         put_line(json.dumps({"sizeBefore": before, "sizeAfter": after}, separators=(",", ":")))
@@ -55,6 +53,6 @@ DEFRAG = Command(
     "running members, omit --data-dir. Compact old revisions first ('actcd compaction'): other revisions are kept.",
     _defrag,
     (),
-    (_DATA_DIR, _WRITE_OUT, LOCK_TIMEOUT, without_effect(switch("cluster", ""))),
+    (_DATA_DIR, WAL_DIR, _WRITE_OUT, LOCK_TIMEOUT, without_effect(switch("cluster", ""))),
     examples=("actcd defrag --data-dir default.etcd",),
 )

@@ -24,7 +24,7 @@ from actcd.core.printable import printable
 from actcd.core.sizes import human_size
 from actcd.core.version import STORAGE_VERSION
 from actcd.storage.bbolt.export import KEY_BUCKET
-from actcd.storage.bbolt.reader import BoltFile
+from actcd.storage.bbolt.reader import BoltFile, HashCheck
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -57,7 +57,7 @@ class Contents(NamedTuple):
 def contents(place: Place, progress: Progress) -> Iterator[Contents]:
     """Open the store at *place* for reading.  Raises StorageError, BoltError or OSError."""
     if place.kind is Kind.BBOLT:
-        with BoltFile(place.store) as file:
+        with BoltFile(place.store, hash_check=HashCheck.SKIPPED) as file:
             yield Contents(file.buckets, file.items)
         return
     by_name = {bucket.bucket_name.encode(): bucket for bucket in Bucket}

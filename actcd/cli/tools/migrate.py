@@ -8,16 +8,25 @@ from __future__ import annotations
 
 import re
 import sys
-from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from google.protobuf.message import DecodeError
 from google.protobuf.unknown_fields import UnknownFieldSet
 
-from actcd.cli.data.convert import KEPT_BBOLT, read_log, to_actcd, to_etcd
+from actcd.cli.data.convert import KEPT_BBOLT, member_log, to_actcd, to_etcd
 from actcd.cli.tools.commands import BadArguments, Command, Option, choice_option, switch, text_option
-from actcd.cli.tools.offline import LOCK_TIMEOUT, UNUSED_FORMAT, Kind, NotUsable, find_member, lock_store, open_store
+from actcd.cli.tools.offline import (
+    LOCK_TIMEOUT,
+    UNUSED_FORMAT,
+    WAL_DIR,
+    Kind,
+    NotUsable,
+    find_member,
+    lock_store,
+    open_store,
+    open_to_change,
+)
 from actcd.cli.tools.output import Progress, put_line
 from actcd.core.apply.foreign_entry import decode_request
 from actcd.core.apply.v2_request import v2_request
@@ -26,7 +35,6 @@ from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.messages import EntryType
 from actcd.core.version import STORAGE_VERSION
-from actcd.storage.leveldb import open_leveldb
 from actcd.wal.errors import WalCorrupt
 
 if TYPE_CHECKING:
@@ -39,7 +47,6 @@ NEWEST = Version(3, 7)
 _NOTES_VERSION_SINCE = Version(3, 6)
 _FORM = re.compile(r"[0-9]+\.[0-9]+", re.ASCII)
 _DATA_DIR = text_option("data-dir", "The data directory", placeholder="DIR", is_needed=True)
-_WAL_DIR = text_option("wal-dir", "Directory of its log; DATA-DIR/member/wal if not given", "", "DIR")
 _TARGET: Option[str] = text_option("target-version", "Target storage version, such as 3.6", "", "X.Y")
 _FORCE = switch("force", "Continue if a check of the version fails, or if keys of the v2 API would be lost")
 _TO = choice_option("to", "Convert the data directory for this server", ("etcd", "actcd"), "")
@@ -69,7 +76,7 @@ def target_version(text: str) -> Version:
 
 def _convert(given: Invocation) -> None:
     data_dir = Path(given[_DATA_DIR])
-    wal_dir = Path(given[_WAL_DIR]) if given[_WAL_DIR] else data_dir / "member" / "wal"
+    wal_dir = Path(given[WAL_DIR]) if given[WAL_DIR] else data_dir / "member" / "wal"
     output = Path(given[_OUTPUT]) if given[_OUTPUT] else None
     place = find_member(given[_DATA_DIR], Kind.BBOLT if given[_TO] == "actcd" else Kind.LEVELDB)
     with lock_store(place, given[LOCK_TIMEOUT], change=output is None), Progress() as progress:
@@ -101,8 +108,11 @@ def _convert(given: Invocation) -> None:
 
 def _change_version(given: Invocation, target: Version) -> None:
     place = find_member(given[_DATA_DIR], Kind.LEVELDB)
-    wal_dir = Path(given[_WAL_DIR]) if given[_WAL_DIR] else Path(given[_DATA_DIR]) / "member" / "wal"
-    with lock_store(place, given[LOCK_TIMEOUT], change=True), closing(open_leveldb(place.store)) as backend:
+    wal_dir = Path(given[WAL_DIR]) if given[WAL_DIR] else Path(given[_DATA_DIR]) / "member" / "wal"
+    with (
+        lock_store(place, given[LOCK_TIMEOUT], change=True),
+        open_to_change(place, given[WAL_DIR], ignores_log=given[_FORCE]) as backend,
+    ):
         store = Store.open(backend)
         current = _current(store)
         if current == target:
@@ -148,7 +158,7 @@ def _refusal(current: Version, target: Version, place: Place, wal_dir: Path) -> 
 def _holds_newer(place: Place, wal_dir: Path, target: Version) -> bool:
     """Return whether the log contains requests that a member of the release *target* would not support."""
     try:
-        return any(_is_newer(entry, target) for entry in read_log(wal_dir, place.store.parent / "snap").entries)
+        return any(_is_newer(entry, target) for entry in member_log(wal_dir, place.store.parent / "snap").entries)
     except (DecodeError, MalformedVersion, WalCorrupt):
         return True
 
@@ -174,7 +184,7 @@ MIGRATE = Command(
     "first.",
     _migrate,
     (),
-    (_DATA_DIR, _WAL_DIR, _TO, _OUTPUT, _TARGET, _FORCE, LOCK_TIMEOUT, UNUSED_FORMAT),
+    (_DATA_DIR, WAL_DIR, _TO, _OUTPUT, _TARGET, _FORCE, LOCK_TIMEOUT, UNUSED_FORMAT),
     examples=(
         "actcd migrate --data-dir infra1.etcd --to actcd",
         "actcd migrate --data-dir infra1.etcd --to etcd --output-dir back.etcd",

@@ -9,31 +9,40 @@ from __future__ import annotations
 
 import fcntl
 import os
-import shutil
 import time
 from contextlib import closing, contextmanager
 from enum import Enum
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import gettempdir
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.cli.data.owners import give_to_owner
-from actcd.cli.tools.commands import duration_option, without_effect, write_out
+from actcd.cli.tools.commands import duration_option, text_option, without_effect, write_out
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
-from actcd.storage import plyvel
+from actcd.daemon.bootstrap.continuity import advising_rescue, check_continuity
+from actcd.files.errors import naming
+from actcd.files.filesystem import DISK, exists, files_in
+from actcd.files.streams import copy_file
+from actcd.files.unfinished import unfinished_folder
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.leveldb import RECORDS_FOLDER, open_leveldb
+from actcd.storage.leveldb_errors import store_errors
 from actcd.storage.schema import StorageError, is_unfinished
+from actcd.wal.recovery import read_log
+from actcd.wal.snapshots import Snapshotter
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from actcd.cli.tools.output import Progress
+    from actcd.core.mvcc.backend import Backend
 
 LOCK_TIMEOUT = duration_option(
     "timeout", "How long to wait for another process that uses the data; 0 waits without limit", 2.0
 )
+WAL_DIR = text_option("wal-dir", "Directory of its log; DATA-DIR/member/wal if not given", "", "DIR")
 UTL_FORMATS = ("simple", "json", "fields", "table", "protobuf")
 """etcdutl accepts these for each command."""
 UNUSED_FORMAT = without_effect(write_out(*UTL_FORMATS))
@@ -109,7 +118,8 @@ def lock_store(place: Place, timeout_s: float, *, change: bool = False) -> Itera
         yield
         return
     try:
-        _lock(descriptor, place, timeout_s, fcntl.LOCK_EX if change else fcntl.LOCK_SH)
+        with naming(path):
+            _lock(descriptor, place, timeout_s, fcntl.LOCK_EX if change else fcntl.LOCK_SH)
         try:
             yield
         finally:
@@ -142,24 +152,59 @@ def open_store(place: Place, progress: Progress) -> Iterator[Store]:
 
     A bbolt file is first imported into a temporary store.
     """
-    with TemporaryDirectory(prefix="actcd-") as folder:
-        directory = Path(folder) / "db"
+    with unfinished_folder(Path(gettempdir())) as folder:
         if place.kind is Kind.LEVELDB:
-            _shadow(place.store, directory)
-        try:
-            with closing(open_leveldb(directory)) as backend:
-                if place.kind is Kind.BBOLT:
-                    import_into(place.store, backend, progress)
-                elif is_unfinished(backend) or needs_rebuild(backend):
-                    raise NotUsable(
-                        f"the store in {place.store} is incomplete: start its member, which repairs it, and stop it "
-                        "again"
-                    )
-                yield Store.open(backend)
-        except StorageError as error:
-            raise StorageError(str(error).replace(str(directory), str(place.store))) from error
-        except plyvel.Error as error:
-            raise StorageError(f"the store in {place.store} is damaged: {error}; restore it from a snapshot") from error
+            _shadow(place.store, folder / "db")
+        with open_copy(place.store, folder / "db") as backend:
+            if place.kind is Kind.BBOLT:
+                import_into(place.store, backend, progress)
+            elif is_unfinished(backend) or needs_rebuild(backend):
+                raise NotUsable(
+                    f"the store in {place.store} is incomplete: start its member, which repairs it, and stop it again"
+                )
+            yield Store.open(backend)
+
+
+@contextmanager
+def open_copy(original: Path, copy: Path) -> Iterator[Backend]:
+    """Open a temporary *copy* of a store.  A StorageError names the files of the *original*."""
+    try:
+        with store_errors(copy), closing(open_leveldb(copy)) as backend:
+            yield backend
+    except StorageError as error:
+        raise StorageError(str(error).replace(str(copy), str(original))) from error
+
+
+@contextmanager
+def open_to_change(place: Place, wal_dir: str, *, ignores_log: bool = False) -> Iterator[Backend]:
+    """Open the store of a data directory, unless a start would refuse it or has to repair it.
+
+    Without the log, the store is compared with raft's last snapshot.  That is also so if the member keeps its log
+    elsewhere and *wal_dir* is empty, because etcdutl's command lines do not name it.
+
+    Raises NotUsable, BootstrapError, StorageError, WalError or OSError, and then has changed nothing.
+    """
+    wal = Path(wal_dir or place.store.with_name("wal"))
+    has_log = not ignores_log and (bool(wal_dir) or exists(wal))
+    with store_errors(place.store), closing(open_leveldb(place.store, on_trial=True)) as backend:
+        if _lacks_writes(backend, place.store.parent, wal if has_log else None):
+            raise NotUsable(
+                f"the store in {place.store} lacks writes, as after the loss of its file *.log. Nothing was changed. "
+                "Start its member first, which repairs the store if it can"
+            )
+        backend.accept()
+        yield backend
+
+
+def _lacks_writes(backend: Backend, member: Path, wal: Path | None) -> bool:
+    snapshots = Snapshotter(member / "snap", DISK, 0)
+    if wal is None:
+        newest = snapshots.newest()
+        return int.from_bytes(backend.get(APPLIED_INDEX) or b"") < (newest.metadata.index if newest else 0)
+    if not files_in(wal, "*.wal"):
+        raise NotUsable(f"{wal} contains no log: if it is elsewhere, set --wal-dir")
+    with advising_rescue(member.parent):
+        return bool(check_continuity(backend, member.parent, wal, DISK, *read_log(wal, DISK, snapshots)))
 
 
 def _shadow(source: Path, target: Path) -> None:
@@ -174,4 +219,4 @@ def _shadow(source: Path, target: Path) -> None:
         if entry.name.endswith(_NEVER_CHANGED):
             (target / entry.name).symlink_to(Path(entry.path).resolve())
         elif entry.name not in _ITS_OWN and entry.is_file():
-            shutil.copyfile(entry.path, target / entry.name)
+            copy_file(Path(entry.path), target / entry.name)

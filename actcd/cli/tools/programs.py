@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from actcd.cli.cert.command import CERT
 from actcd.cli.cluster.commands import CLUSTER
 from actcd.cli.data.convert import NotConvertible
-from actcd.cli.data.restore import RestoreError
+from actcd.cli.data.new_directory import RestoreError
 from actcd.cli.tools.commands import BadArguments, Command, HelpWanted, Word, read
 from actcd.cli.tools.completion import completion_of
 from actcd.cli.tools.defrag import DEFRAG
@@ -24,7 +24,8 @@ from actcd.cli.tools.output import put_line
 from actcd.cli.tools.snapshot import SNAPSHOT
 from actcd.core.secret import without_secrets
 from actcd.daemon.bootstrap.datadir import DataDirectoryError
-from actcd.files.errors import FileLocked
+from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.files.errors import FileLocked, error_text
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.schema import StorageError
 from actcd.wal.errors import WalError
@@ -61,6 +62,7 @@ TOOLS: dict[str, Command] = {tool.name: tool for tool in (*_TOOLS, completion_of
 
 REFUSALS = (
     BoltError,
+    BootstrapError,
     DataDirectoryError,
     NotConvertible,
     NotUsable,
@@ -89,7 +91,7 @@ def run(tool: Command, arguments: Sequence[str]) -> int:
     except BrokenPipeError:
         return _left_alone()
     except OSError as error:
-        return _failed(f"{error.filename}: {error.strerror}" if error.filename else error, EXIT_FAILED)
+        return _failed(error_text(error), EXIT_FAILED)
     except KeyboardInterrupt:
         return _failed("interrupted", EXIT_FAILED)
     return 0

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import signal
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -32,8 +31,10 @@ from actcd.cli.tools.offline import LOCK_TIMEOUT, UNUSED_FORMAT, NotUsable
 from actcd.cli.tools.output import Progress, put_line, table
 from actcd.cli.tools.restoring import BUMP_FLAGS, MEMBER_FLAGS, put_restored, restore_options
 from actcd.core.sizes import human_size
-from actcd.files.filesystem import PosixFileSystem
+from actcd.files.filesystem import PosixFileSystem, files_in
+from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.status import read_status
+from actcd.storage.schema import StorageError
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation
@@ -44,6 +45,7 @@ _COMMAND_TIMEOUT = replace(COMMAND_TIMEOUT, default=0.0, meaning="Time limit of 
 _DATA_DIR = text_option("data-dir", "Read this data directory of a stopped member instead of an endpoint", "", "DIR")
 _WAL_DIR = text_option("wal-dir", "With --data-dir: the directory of the log, if it is elsewhere", "", "DIR")
 _END_INDEX = number_option("end-index", "With --data-dir: leave out this entry of the log, and all later ones")
+_WITHOUT_LOG = switch("without-log", "With --data-dir: save only the store, if the log is damaged or lost")
 
 _SKIP_HASH = switch("skip-hash-check", "Accept a file without a hash, such as a copied database")
 _MEMORY_MAP = without_effect(text_option("initial-memory-map-size", "", "", "BYTES"))
@@ -78,6 +80,8 @@ def format_status(status: Status, how: str) -> str:
 
 def _save(given: Invocation) -> None:
     signal.signal(signal.SIGINT, signal.default_int_handler)  # so that an interruption removes the incomplete file
+    if given[_WITHOUT_LOG] and (given[_END_INDEX] or not given[_DATA_DIR]):
+        raise BadArguments("--without-log needs --data-dir, and excludes --end-index")
     if given[_DATA_DIR]:
         _save_directory(given)
     elif given[_WAL_DIR] or given[_END_INDEX]:
@@ -87,30 +91,33 @@ def _save(given: Invocation) -> None:
 
 
 def _save_directory(given: Invocation) -> None:
-    from actcd.cli.data.recover import save_stopped, shortcomings  # imports the start of a member
+    from actcd.cli.data.recover import save_stopped, save_without_log, shortcomings  # imports the start of a member
     from actcd.daemon.seats.folder import SeatFolder
 
     folder, path = SeatFolder(given[_DATA_DIR], given[_WAL_DIR]), Path(located(given.words[0], is_new=True))
     if path.is_dir() or not path.parent.is_dir():
         raise BadArguments(f"{path} must be a file in a folder that exists")
     own_wal = SeatFolder(folder.path).wal
-    with suppress(FileNotFoundError, NotADirectoryError):
-        own_wal.stat()  # raises PermissionError, which a search hides
-    if any(own_wal.glob("*.wal")) and own_wal.resolve() != folder.wal.resolve():  # as each folder in aside/ has
+    if own_wal.resolve() != folder.wal.resolve() and files_in(own_wal, "*.wal"):  # as each folder in aside/ has
         raise BadArguments(
             f"{folder.path} has its own log: leave out --wal-dir. If {own_wal} is an outdated copy, move it away"
         )
     try:
-        saved = save_stopped(folder, path, end_index=given[_END_INDEX])
-    except (NotUsable, OSError) as error:
+        if given[_WITHOUT_LOG]:
+            saved, revision = None, save_without_log(folder, path)
+            contents = (
+                f"It has revision {revision}. Later writes may be lost, even if they were acknowledged.\nRestore it "
+                "with --bump-revision 1000000000 --mark-compacted, so that clients read everything again."
+            )
+        else:
+            saved = save_stopped(folder, path, end_index=given[_END_INDEX])
+            log = "log" if saved.lacking else "whole log"
+            contents = f"It has revision {saved.revision}, and the {log} up to entry {saved.last_index}."
+    except (BoltError, NotUsable, StorageError) as error:
         raise CommandError(str(error)) from error
     except KeyboardInterrupt:
         raise CommandError("interrupted") from None
-    put_line(f"Snapshot saved at {path}")
-    log = "log" if saved.lacking else "whole log"
-    put_line(f"It has revision {saved.revision}, and the {log} up to entry {saved.last_index}.")
-    for sentence in shortcomings(saved, folder):
-        put_line(sentence)
+    put_line("\n".join((f"Snapshot saved at {path}", contents, *shortcomings(saved, folder))))
 
 
 def _download(given: Invocation) -> None:
@@ -149,10 +156,11 @@ SNAPSHOT = Command(
             "Save a snapshot of a running or a stopped member.\n\nWrites continue during a download. The file gets its "
             "final name only when it is complete and its hash is correct.\n\nWith --data-dir, the log is applied to a "
             "temporary copy beside FILE. If an entry cannot be applied, the snapshot has the state before it, and the "
-            "command names the entries that it lacks.",
+            "command names the entries that it lacks. If the log is damaged or lost, --without-log saves the store "
+            "alone, which may lack the last writes. The data directory is only read.",
             _save,
             (_FILE,),
-            (_COMMAND_TIMEOUT, _DATA_DIR, _WAL_DIR, _END_INDEX),
+            (_COMMAND_TIMEOUT, _DATA_DIR, _WAL_DIR, _END_INDEX, _WITHOUT_LOG),
             examples=(
                 "actcd snapshot save backup.db",
                 "actcd snapshot save backup.db --endpoints https://10.0.0.1:2379 --cacert ca.pem --user root:secret",

@@ -7,6 +7,7 @@ is a LevelDB, while etcd has a bbolt file at member/snap/db.
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import json
 import os
@@ -20,6 +21,8 @@ from typing import NamedTuple, Protocol
 from urllib.parse import urlsplit
 
 from actcd.files.datasync import sync_path
+from actcd.files.filesystem import exists
+from actcd.files.unfinished import is_unfinished_name, remove_if_abandoned, work_in
 from actcd.wal.log import VOLUME_NAMES
 
 DIRECTORY_MODE = 0o700
@@ -29,6 +32,8 @@ ASIDE, RECOVERING, RECOVERED = "aside", "recovering", "recovered"
 """Folders of a seat (daemon/seats/folder.py)."""
 ETCD_ORIGINAL = "etcd-original"
 """Folder with copies of etcd's data from before a conversion in the image."""
+RESTORE_WORK = "restore"
+"""The kind of unfinished work (files/unfinished.py) that a restore has in the data directory."""
 
 
 class Log(Protocol):
@@ -113,7 +118,7 @@ def identify(path: str | Path, wal_dir: str | Path = "") -> Identified:
         text = f"the locale has no name for the data directory {root}: set LC_ALL=C.UTF-8"
         raise DataDirectoryError(text) from error
     known = {"member", "proxy", "fixtures", ASIDE, RECOVERING, RECOVERED, ETCD_ORIGINAL, *VOLUME_NAMES}
-    unknown = tuple(name for name in names if name not in known)
+    unknown = tuple(name for name in names if name not in known and not is_unfinished_name(name))
     if "member" in names and "proxy" in names:
         raise DataDirectoryError(f"invalid datadir; both member and proxy directories exist: {root}")
     if "member" in names:
@@ -138,11 +143,17 @@ def take(path: str | Path, wal_dir: str | Path, log: Log, *, durable: bool = Tru
             f"grpc-proxy start --endpoints={_members_known_to(root / 'proxy')}` in its place, which needs no data "
             "directory, or choose another --data-dir for a member"
         )
+    if has_unfinished_restore(root):
+        raise DataDirectoryError(
+            f"a restore into {root} is still running, or was interrupted. Repeat that command; it removes the remains"
+        )
     for name in found.unknown:
         log.warning("found invalid file under data directory", filename=name, data_dir=str(root))
     for directory in (root, root / "member", root / "member" / "snap", wal):
         _create(directory, log)
     taken = DataDirectory(root, wal, found.content, _lock(root))
+    for work in (*work_in(root, RESTORE_WORK), *work_in(root / "member")):  # of killed commands that were not repeated
+        remove_if_abandoned(work)
     if durable:
         # Sync existing folders, too: the process that created them may have crashed before the sync.
         nearest = dict.fromkeys((root / "member", root, root.absolute().parent, wal.absolute().parent))
@@ -152,6 +163,11 @@ def take(path: str | Path, wal_dir: str | Path, log: Log, *, durable: bool = Tru
             with suppress(OSError):  # usually old, and not the member's own
                 sync_path(directory)
     return taken
+
+
+def has_unfinished_restore(root: Path) -> bool:
+    """Return whether a restore has begun in *root*, and has not put its store into place. Raises OSError."""
+    return exists(root) and bool(work_in(root, RESTORE_WORK)) and not exists(root / "member" / "db")
 
 
 def _refuse_etcds(root: Path, wal_dir: str | Path) -> None:
@@ -222,6 +238,8 @@ def _lock(root: Path) -> int:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError as error:
         os.close(descriptor)
+        if error.errno not in {errno.EAGAIN, errno.EACCES}:
+            raise DataDirectoryError(f"cannot lock {path}: {error.strerror}") from error
         raise DataDirectoryError(
             f"the data directory {root} is in use by another process; stop it or choose another --data-dir"
         ) from error

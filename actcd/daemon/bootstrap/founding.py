@@ -6,7 +6,7 @@ import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from actcd.daemon.bootstrap.storage import BootstrapError
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.files.datasync import sync_path
 

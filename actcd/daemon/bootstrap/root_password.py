@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.config.auth import BCRYPT_COST_DEFAULT, is_bcrypt_cost
 from actcd.config.bitnami import PASSWORD, PASSWORD_IN_VARIABLE
 from actcd.core.secret import Secret, shown_path
-from actcd.daemon.bootstrap.storage import BootstrapError
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.process.system import decode_text
 from actcd.services.tokens.passwords import BYTES_MAX, Passwords
 

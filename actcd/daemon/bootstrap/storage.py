@@ -25,16 +25,17 @@ from actcd.core.membership.cluster import Cluster, cluster_id_of
 from actcd.core.membership.force_new_cluster import Applied, ForceNewClusterError, entries_of, force_new_cluster
 from actcd.core.membership.member import MalformedMember, Member
 from actcd.core.membership.version import MalformedVersion, Version
-from actcd.core.mvcc.key_encoding import APPLIED_INDEX
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.upkeep.rebuild import needs_rebuild, rebuild_in_place
+from actcd.core.mvcc.upkeep.rebuild import BATCH_SIZE_BYTES, needs_rebuild, rebuild_in_place
 from actcd.core.mvcc.upkeep.revived_rows import needs_check, remove_revived
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.raft.log import RaftLog
-from actcd.core.raft.messages import NO_NODE, ConfChangeType, ConfState, HardState
+from actcd.core.raft.messages import NO_NODE, ConfChangeType, ConfState, HardState, Snapshot
 from actcd.core.raft.node import RaftConfig, RaftNode
 from actcd.core.types import Index, MemberId, Term
 from actcd.core.version import RELEASES
+from actcd.daemon.bootstrap.continuity import advising_rescue, check_continuity, rescue_advice
+from actcd.daemon.bootstrap.errors import BootstrapError, InconsistentData
 from actcd.daemon.bootstrap.existing_cluster import expect_new, expect_no_majority, match_member_id
 from actcd.daemon.bootstrap.first_log import first_entries
 from actcd.daemon.process.system import resolve
@@ -42,7 +43,6 @@ from actcd.files.errors import DISK_FULL_ERRNOS, finds_space
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.received_snapshot import discard_received, replace_store, snapshot_path
 from actcd.storage.reserve import ReserveFile
-from actcd.storage.schema import is_unfinished
 from actcd.wal.codec import Metadata, decode_change, encode_conf_change
 from actcd.wal.log import WriteAheadLog, exists
 from actcd.wal.recovery import recover
@@ -63,6 +63,7 @@ if TYPE_CHECKING:
     from actcd.daemon.bootstrap.datadir import DataDirectory
     from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
     from actcd.files.filesystem import FileSystem
+    from actcd.wal.replay import Replay
 
 
 NO_CONF_STATE = ConfState()
@@ -72,14 +73,6 @@ TOO_MANY_LEARNERS = (
     "membership: too many learner members in cluster: raise --max-learners, which must be the same for all members, "
     "to the number of learners in the cluster"
 )
-
-
-class BootstrapError(Exception):
-    """The data is unusable.  The text is for the operator."""
-
-
-class InconsistentData(BootstrapError):
-    """Parts of the data are missing, or do not match."""
 
 
 class Renamed(BootstrapError):
@@ -148,6 +141,8 @@ class _Recovered(NamedTuple):
     """Configuration of the members in the snapshot."""
     v2_tree: bytes = b""
     """The members according to the snapshot's file."""
+    lost: Sequence[Entry] = ()
+    """The entries up to the snapshot that the store lacks."""
 
 
 def bootstrap_storage(
@@ -165,7 +160,7 @@ def bootstrap_storage(
     if not restarted and env.fs.exists(directory.db):
         raise InconsistentData(
             f"{directory.db} contains a store, but {directory.wal} contains no write-ahead log: it was lost or "
-            "moved, or a restore was interrupted. Put the log back, or start with an empty data directory"
+            f"moved. Put the log back, or correct wal-dir. {rescue_advice(directory.path)}"
         )
     with ExitStack() as opened:
         recovered = None if restarted else _begin(config, directory.wal, env)
@@ -174,8 +169,7 @@ def bootstrap_storage(
         backend = env.open_backend(directory.db, reserve.release)
         opened.callback(backend.close)
         if recovered is None:
-            check = partial(_check_continuity, backend, directory, env.fs)
-            recovered = _recover(directory.wal, env, snapshots, config.member.max_wals, check, logger)
+            recovered = _recover(directory, env, snapshots, config.member.max_wals, backend, logger)
             opened.callback(recovered.wal.close)
         backend.accept()
         snapshots.clear_unfinished()
@@ -227,6 +221,8 @@ def _stand_up(
         persist_checkpoints=is_on(config.member.feature_gates, "LeaseCheckpointPersist"),
         learners_max=config.features.max_learners,
     )
+    if recovered.lost:
+        store = _apply_lost(recovered.lost, applier, logger)
     # a store that has reached its quota remains full after a restart
     applier.allocated_bytes = store.backend.size_bytes()
     _check_cluster(applier.cluster, RELEASES[config.own.emulated_version])
@@ -345,16 +341,22 @@ def _new_log(
 
 
 def _recover(
-    folder: Path,
+    directory: DataDirectory,
     env: BootstrapEnv,
     snapshots: Snapshotter,
     max_wals: int,
-    check: Callable[[Index, Index], None],
+    backend: Backend,
     logger: structlog.stdlib.BoundLogger,
 ) -> _Recovered:
-    wal, replay, start, newest = recover(
-        folder, env.fs, snapshots, segment_size_bytes=env.segment_size_bytes, max_wals=max_wals, check=check
-    )
+    lost: list[Entry] = []
+
+    def check(snapshot: Snapshot | None, replay: Replay) -> None:
+        lost[:] = check_continuity(backend, directory.path, directory.wal, env.fs, snapshot, replay)
+
+    with advising_rescue(directory.path):
+        wal, replay, start, newest = recover(
+            directory.wal, env.fs, snapshots, segment_size_bytes=env.segment_size_bytes, max_wals=max_wals, check=check
+        )
     if replay.cut is not None:
         logger.warning(
             "repaired the write-ahead log: cut off a torn tail",
@@ -364,7 +366,7 @@ def _recover(
         )
     conf_state = NO_CONF_STATE if newest is None else newest.metadata.conf_state
     tree = b"" if newest is None else newest.data
-    return _Recovered(replay.metadata, wal, replay.hard_state, replay.entries, start, {}, conf_state, tree)
+    return _Recovered(replay.metadata, wal, replay.hard_state, replay.entries, start, {}, conf_state, tree, lost)
 
 
 def _forced(
@@ -430,6 +432,25 @@ def _taken_over(
     return Store.open(store.backend)
 
 
+def _apply_lost(entries: Sequence[Entry], applier: Applier, logger: structlog.stdlib.BoundLogger) -> Store:
+    """Bring the store durably to the log's snapshot, before the member may delete these entries. Return the store."""
+    logger.warning(
+        "the store has lost writes; applying them again from the write-ahead log",
+        first_index=entries[0].index,
+        last_index=entries[-1].index,
+    )
+    applier.replayed_until = entries[-1].term, entries[-1].index
+    for entry in entries:
+        applier.apply([entry], entry.term)
+        applier.take_effects()
+        applier.take_changes()
+        if applier.store.staging.staged_bytes >= BATCH_SIZE_BYTES:
+            applier.store.flush()
+    applier.store.flush(sync=True)
+    applier.restart()
+    return applier.store
+
+
 def _check_cluster(cluster: Cluster, server_version: str) -> None:
     if cluster.has_too_many_learners:
         raise BootstrapError(TOO_MANY_LEARNERS)
@@ -456,22 +477,3 @@ def _check_name(cluster: Cluster, metadata: Metadata, config: Config, directory:
                 f"{directory.path} has the data of {member.name}, but this member is {name}: give it its own volume, "
                 f"or call it {member.name} in members"
             )
-
-
-def _check_continuity(backend: Backend, directory: DataDirectory, fs: FileSystem, first: Index, last: Index) -> None:
-    """Check that the log, with a snapshot at *first* and entries up to *last*, continues the store."""
-    applied = int.from_bytes(backend.get(APPLIED_INDEX) or b"")
-    if applied < first and fs.exists(snapshot_path(directory.snap, first)):
-        return  # that snapshot replaces the store
-    if is_unfinished(backend):
-        raise InconsistentData(
-            f"the store {directory.db} is incomplete: the process ended while it installed a snapshot, which is no "
-            f"longer in {directory.snap}. Restore the data directory, or remove the member from the cluster and add "
-            "it again"
-        )
-    if not first <= applied <= last:
-        raise InconsistentData(
-            f"the store {directory.db} has applied entries up to {applied}, but the write-ahead log "
-            f"{directory.wal} holds {first + 1} to {last}: they do not match, or part of one was lost. Restore both "
-            "from the same backup"
-        )

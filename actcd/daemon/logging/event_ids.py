@@ -214,6 +214,8 @@ MESSAGES: Final = {
     "wal-entries-discarded": "discarding uncommitted WAL entries",
     "wal-kernel-sync-refused": "the kernel rejects syncs; a thread makes them from now on",
     "wal-slow-sync": "slow fdatasync",
+    "store-replayed": "the store has lost writes; applying them again from the write-ahead log",
+    "store-tables-mapped": "found no temporary folder, so LevelDB maps its tables and may miss their damage",
     "wal-tail-repaired": "repaired the write-ahead log: cut off a torn tail",
     "webhook-gone": "the receiver of a webhook is gone; no further request is sent",
     "webhook-skipped": "a webhook has skipped changes",

@@ -26,6 +26,7 @@ from actcd.core.membership.lost_data import DataLost
 from actcd.core.metrics import Sample
 from actcd.daemon.process.call_crashes import CallCrashes
 from actcd.daemon.process.system import SYSTEM_CLOCK
+from actcd.files.errors import error_text
 from actcd.waiting import wait_interruptibly
 
 if TYPE_CHECKING:
@@ -88,6 +89,8 @@ class ThreadActorSystem:
         # Unlike an Event, it is safe in a signal handler that interrupts the waiting thread.
         self._woken: SimpleQueue[None] = SimpleQueue()
         self._crash: tuple[str, BaseException] | None = None
+        self.disk_fault_in: Callable[[BaseException], BaseException | None] = lambda _: None
+        """Set for actors that have a data directory; see daemon/disk_faults.py."""
         self.retired = False
         """Whether this member was removed from its cluster."""
         self._refs: list[pykka.ActorRef[Any]] = []
@@ -211,12 +214,14 @@ class ThreadActorSystem:
             self._logger.critical("this member stops, because it or its peers have lost data", error=str(error))
         else:
             cause, entry = (error.__cause__, error.fields) if isinstance(error, EntryFailed) else (error, {})
+            if (fault := self.disk_fault_in(error)) is not None:
+                fields: dict[str, object] = {"error": error_text(fault)}
+            else:
+                fields = {"error": repr(cause), **entry, "stacktrace": "".join(traceback.format_exception(error))}
             self._logger.critical(
                 "an actor crashed; the process ends, and recovers from disk when it is started again",
                 actor=actor,
-                error=repr(cause),
-                **entry,
-                stacktrace="".join(traceback.format_exception(error)),
+                **fields,
             )
         self._leave(EXIT_CRASHED)
 

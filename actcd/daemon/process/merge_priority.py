@@ -10,16 +10,15 @@ from __future__ import annotations
 import os
 import sys
 from contextlib import closing, suppress
-from tempfile import TemporaryDirectory
 from threading import Thread
 from typing import Final
 
+from actcd.files.unfinished import unfinished_folder
 from actcd.storage import plyvel
+from actcd.storage.leveldb_mappings import MEMORY_FOLDER
 
 NICENESS: Final = 5
 """Niceness of the merging thread. It gets a third of the time of a busy loop, which is enough for a bulk load."""
-
-_MEMORY_FOLDER: Final = "/dev/shm"  # noqa: S108 - only the parent of a temporary folder
 
 
 def lower_merge_priority() -> None:
@@ -34,7 +33,7 @@ def lower_merge_priority() -> None:
 
 
 def _start_merge_thread() -> None:
-    with suppress(OSError, plyvel.Error), TemporaryDirectory(prefix="actcd-", dir=_MEMORY_FOLDER) as folder:
+    with suppress(OSError, plyvel.Error), unfinished_folder(MEMORY_FOLDER) as folder:
         os.nice(NICENESS)
-        with closing(plyvel.DB(folder, create_if_missing=True)) as database:
+        with closing(plyvel.DB(str(folder), create_if_missing=True)) as database:
             database.compact_range(start=b"a", stop=b"a")

@@ -18,7 +18,7 @@ RESERVED_MIN = 150
 """Descriptors for the log, the store and our own connections (etcd's value)."""
 
 SPARE_MIN = 120
-"""Descriptors that clients leave free, besides those in use; at most a quarter of a low limit."""
+"""Descriptors that clients leave free, besides those in use; at most a fifth of a low limit."""
 
 CONNECTIONS_MAX = 100_000
 """Limit of one listener, even if more files could be open."""
@@ -55,7 +55,7 @@ def descriptor_max(spare_share: float = 1.0) -> int:
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     if limit == resource.RLIM_INFINITY:
         return 0
-    return limit - 1 - int(spare_share * min(max(SPARE_MIN, limit // 10), limit // 4))
+    return limit - 1 - int(spare_share * min(max(SPARE_MIN, limit // 10), limit // 5))
 
 
 def connections_max(listeners: int) -> int:
@@ -66,6 +66,6 @@ def connections_max(listeners: int) -> int:
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     if limit == resource.RLIM_INFINITY:
         return CONNECTIONS_MAX
-    # LevelDB keeps up to a fifth of the limit open if it cannot map its tables into memory.
+    # LevelDB keeps up to a fifth of the limit open for its tables.
     free = limit - max(RESERVED_MIN, limit // 4)
     return max(1, min(CONNECTIONS_MAX, free // max(1, listeners)))

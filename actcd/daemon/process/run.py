@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 from actcd.config.load import Loaded
 from actcd.core.secret import without_secrets
 from actcd.daemon.discovery.cancellation import Cancelled
+from actcd.daemon.disk_faults import disk_fault_in
 from actcd.daemon.logging.backlog import finish_logs
 from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
 from actcd.daemon.process.actor_system import ThreadActorSystem
@@ -30,6 +31,7 @@ from actcd.daemon.process.system import THIS_MACHINE, lock_memory
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
 from actcd.daemon.reload import ConfigFile
 from actcd.daemon.server import REFUSALS, StartError, launch
+from actcd.files.errors import error_text
 from actcd.release import COMMIT, VERSION
 
 if TYPE_CHECKING:
@@ -81,7 +83,10 @@ def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
         logger.critical("cannot start", error=str(refused))
         return EXIT_REFUSED
     except Exception as error:  # noqa: BLE001 - running threads would keep a half-started process alive
-        logger.critical("crashed", error=repr(error), stacktrace=traceback.format_exc())
+        if (fault := disk_fault_in(Path(config.member.data_dir, "member", "db"), error)) is not None:
+            logger.critical("crashed", error=error_text(fault))
+        else:
+            logger.critical("crashed", error=repr(error), stacktrace=traceback.format_exc())
         os._exit(EXIT_REFUSED)
     stop.raise_again()
     return 0

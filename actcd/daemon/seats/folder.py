@@ -17,10 +17,10 @@ After a crash during a move, the next start sees a damaged or an unchanged seat,
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 import shutil
-import tempfile
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from enum import Enum
@@ -30,10 +30,13 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import ASIDE, DIRECTORY_MODE, FILE_MODE, RECOVERED, RECOVERING
+from actcd.files.bad_blocks import copy_readable, is_bad_block
 from actcd.files.datasync import sync_path
-from actcd.files.filesystem import free_bytes
+from actcd.files.filesystem import exists, files_in, free_bytes
 from actcd.files.owners import as_owner, nearest_existing
 from actcd.files.replace import replacing
+from actcd.files.streams import read_file
+from actcd.files.unfinished import unfinished_folder
 from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
@@ -80,15 +83,16 @@ class SeatFolder:
         self.wal = Path(wal_dir or self.member / "wal")
         self.snap = self.member / "snap"
         self.recovered = self.path / RECOVERED
+        self.data_folders = (self.member, self.wal)
 
     @property
     def has_data(self) -> bool:
-        return (self.member / "db").exists() or any(self.wal.glob("*.wal"))
+        return exists(self.member / "db") or bool(files_in(self.wal, "*.wal"))
 
     def reason_for(self, state: State) -> str:
         """Return the stored reason why the seat is in one of KEPT_STATES; empty without one."""
         try:
-            reason = (self.member / state.value).read_text("utf-8", "replace")
+            reason = _read(self.member / state.value)
         except FileNotFoundError:
             return ""
         return reason.strip() or f"it is marked as {state.value}"
@@ -102,7 +106,7 @@ class SeatFolder:
 
     def ids(self, kind: Ids) -> tuple[int, ...]:
         try:
-            return tuple(int(each, 16) % (1 << 64) for each in (self.member / kind.value).read_text("ascii").split())
+            return tuple(int(each, 16) % (1 << 64) for each in _read(self.member / kind.value).split())
         except (FileNotFoundError, ValueError):
             return ()
 
@@ -132,7 +136,7 @@ class SeatFolder:
 
     def keep_seat(self, seat: Seat) -> None:
         path = self.member / "seat"
-        if not path.exists() or path.read_bytes() != f"{seat}\n".encode():
+        if not path.exists() or _read(path) != f"{seat}\n":
             _write(path, str(seat))
 
     def was_rebuilt(self, wall_s: float) -> bool:
@@ -178,7 +182,8 @@ class SeatFolder:
             shutil.rmtree(work, ignore_errors=True)  # of an interrupted attempt. If root made that, its files remain
             self._make(work)
             try:
-                yield SeatFolder(Path(tempfile.mkdtemp(dir=work)) / "new")
+                with unfinished_folder(work) as folder:
+                    yield SeatFolder(folder / "new")
             finally:
                 shutil.rmtree(work, ignore_errors=True)
 
@@ -191,8 +196,8 @@ class SeatFolder:
         """Replace the data by that in `recovered`. Return where the old data is. After a crash, this is repeated."""
         new, aside = SeatFolder(self.recovered), None
         cleared = new.path / "cleared"
-        if new.has_data and not cleared.exists():
-            stamp = "".join(each.read_text("ascii").strip() for each in new.path.glob("earlier"))
+        if new.has_data and not exists(cleared):
+            stamp = "".join(_read(each).strip() for each in files_in(new.path, "earlier"))
             aside = self.move_aside(wall_s, stamp) if self.has_data or any(self.snap.glob("*.snap")) else None
             for name in _NOTES:
                 (self.member / name).unlink(missing_ok=True)
@@ -242,11 +247,11 @@ def _move_data(source: SeatFolder, target: SeatFolder) -> None:
     for old, new in ((source.wal, target.wal), (source.snap, target.snap)):
         new.mkdir(mode=DIRECTORY_MODE, parents=True, exist_ok=True)
         # Oldest first: a log without its beginning is refused, but one without its end would be used.
-        for path in sorted(old.iterdir()) if old.is_dir() else ():
+        for path in files_in(old, "*"):
             if path.name not in VOLUME_NAMES:
                 _move(path, new / path.name)
     for name in ("db", *_NOTES):
-        if (source.member / name).exists():
+        if exists(source.member / name):
             _move(source.member / name, target.member / name)
     for folder in (target.member, target.path, target.path.parent, source.path):
         with suppress(PermissionError):  # the parent of a data directory may not be readable
@@ -254,15 +259,31 @@ def _move_data(source: SeatFolder, target: SeatFolder) -> None:
 
 
 def _move(old: Path, new: Path) -> None:
-    shutil.move(old, new, copy_function=_copy)  # the log may have a file system of its own
+    try:
+        old.rename(new)
+    except OSError as error:
+        if error.errno != errno.EXDEV:
+            raise
+        shutil.move(old, new, copy_function=_copy)  # the log may have a file system of its own
     sync_path(new.parent)
     sync_path(old.parent)
 
 
 def _copy(old: str, new: str) -> None:
-    shutil.copy2(old, new)
-    sync_path(new)
+    Path(new).unlink(missing_ok=True)  # of an interrupted attempt
+    copy_readable(Path(old), Path(new))
+    shutil.copystat(old, new)
     sync_path(Path(new).parent)
+
+
+def _read(path: Path) -> str:
+    """Return the text of a note. One with a bad block counts as empty, like one with other damage."""
+    try:
+        return read_file(path).decode(errors="replace")
+    except OSError as error:
+        if not is_bad_block(error):
+            raise
+        return ""
 
 
 def _write(path: Path, text: str) -> None:

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.membership.succession import successor_id
 from actcd.core.seats.own_step import NEVER_FOUNDS
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.founding import ask_extensions, find_predecessor
-from actcd.daemon.bootstrap.storage import BootstrapError
 from actcd.daemon.seats.elsewhere import runs_elsewhere
 from actcd.daemon.seats.folder import Ids
 from actcd.daemon.seats.new_ids import draw_ids, provisional_cluster, random_id

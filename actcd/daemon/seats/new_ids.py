@@ -21,11 +21,12 @@ from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.types import Index, MemberId
 from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
 from actcd.daemon.seats.folder import Ids
-from actcd.files.filesystem import PosixFileSystem
+from actcd.files.filesystem import PosixFileSystem, files_in
 from actcd.proto.rpc_pb2 import AlarmMember, AlarmType
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.leveldb_errors import store_errors
 from actcd.wal.codec import Metadata, decode_change
-from actcd.wal.errors import WalError
+from actcd.wal.errors import SnapshotNotFound, WalCorrupt
 from actcd.wal.log import WriteAheadLog
 
 if TYPE_CHECKING:
@@ -56,7 +57,7 @@ def provisional_cluster(folder: SeatFolder) -> Provisional | None:
     """Return the cluster in *folder* if it was restored, and has not run since."""
     if interrupted := folder.id(Ids.RESTORED):
         return Provisional(interrupted, 1)
-    names = [path.name for path in folder.snap.glob("*.snap")]
+    names = [path.name for path in files_in(folder.snap, "*.snap")]
     if folder.id(Ids.CLUSTER) or len(names) != 1 or not (first := _FIRST_SNAPSHOT.fullmatch(names[0])):
         return None
     index = Index(int(first[1], 16))
@@ -67,7 +68,7 @@ def provisional_cluster(folder: SeatFolder) -> Provisional | None:
 
     try:
         log, replay = WriteAheadLog.open(folder.wal, PosixFileSystem(), (index, BOOTSTRAP_TERM), check=check)
-    except (_HasRun, WalError):  # the start reports damage
+    except (_HasRun, SnapshotNotFound, WalCorrupt):  # the start reports damage
         return None
     log.close()
     return Provisional(replay.metadata.cluster_id, index) if (folder.member / "db").exists() else None
@@ -79,7 +80,7 @@ def draw_ids(folder: SeatFolder, former_id: int, name: str = "") -> int:
     One member remains: the one with this *name*, or else the first, because a restore may have used any name.
     """
     metadata = Metadata(random_id(), successor_id(former_id, SystemRandom()))
-    with closing(open_leveldb(folder.member / "db")) as backend:
+    with store_errors(folder.member / "db"), closing(open_leveldb(folder.member / "db")) as backend:
         restored = _applier(backend, metadata)
         named = [each for each in restored.cluster.members if each.name == name]
         own = named[0] if named else restored.cluster.members[0]
@@ -94,7 +95,7 @@ def draw_ids(folder: SeatFolder, former_id: int, name: str = "") -> int:
         folder.keep(Ids.RESTORED, former_id)
         backend.write([*membership_changes(backend, members, start), *alarms], sync=True)
         snapshot = _applier(backend, metadata).raft_snapshot()
-    for path in (*folder.wal.glob("*.wal"), *folder.snap.glob("*.snap")):
+    for path in (*files_in(folder.wal, "*.wal"), *files_in(folder.snap, "*.snap")):
         path.unlink()
     write_log(folder.wal, folder.snap, PosixFileSystem(), metadata, start, snapshot.data)
     folder.keep(Ids.CLUSTER, metadata.cluster_id)

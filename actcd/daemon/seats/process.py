@@ -17,8 +17,10 @@ from actcd.core.seats.own_step import Become, Begin, MoveAside, Start
 from actcd.core.seats.report import NOBODY, Report, State
 from actcd.core.types import MemberId
 from actcd.core.version import RELEASES
+from actcd.daemon.bootstrap.continuity import how_to_rescue
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
-from actcd.daemon.bootstrap.storage import BootstrapError, Renamed
+from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.storage import Renamed
 from actcd.daemon.preflight import resource_faults, seat_fault
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.memory import manage_memory
@@ -82,6 +84,7 @@ class _ActorRun(ThreadActorSystem):
         self.decided: Decided | None = None
         self.is_over = False
         self._status = status
+        self._folders = SeatFolder(config.member.data_dir, config.member.wal_dir).data_folders
 
     def tell(self, message: Decided | Waiting | ConfigUpdate) -> None:
         match message:
@@ -108,9 +111,15 @@ class _ActorRun(ThreadActorSystem):
 
     @override
     def exit_if_crashed(self) -> None:
-        if self.crash is not None and (damage := damage_in(self.crash[1])):
-            raise _Damaged(damage)
+        if self.crash is not None:
+            error = self.disk_fault_in(self.crash[1]) or self.crash[1]
+            if damage := damage_in(error, self._folders):
+                raise _Damaged(damage)
         super().exit_if_crashed()
+
+
+def _advice_on_damage(folder: SeatFolder) -> str:
+    return f"If no other member has the data, and only the log is damaged, stop this one: {how_to_rescue(folder.path)}"
 
 
 class SeatProcess:
@@ -257,8 +266,9 @@ class SeatProcess:
         if own.state in {State.EMPTY, State.HELD}:
             self._logger.info("this seat is not a member", state=own.state.value)
         elif own.state is not State.STARTING or own.note:
+            advice = {"advice": _advice_on_damage(self._folder)} if own.state is State.DAMAGED else {}
             self._logger.warning(
-                "this member stops serving, and keeps its data", state=own.state.value, reason=own.note
+                "this member stops serving, and keeps its data", state=own.state.value, reason=own.note, **advice
             )
         with (
             self._actor_run(is_held=own.state is State.HELD) as (run, file),
@@ -329,7 +339,7 @@ class SeatProcess:
 
     def _damaged(self, error: Exception) -> Report:
         """Return the report of a damaged seat, or raise *error* if it shows no damage."""
-        damage = str(error) if isinstance(error, _Damaged) else damage_in(error)
+        damage = str(error) if isinstance(error, _Damaged) else damage_in(error, self._folder.data_folders)
         if not damage:
             raise error
         return self._report(State.DAMAGED, damage)

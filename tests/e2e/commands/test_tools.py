@@ -175,13 +175,13 @@ def test_damage_is_reported_and_not_repaired(stopped: Server, tmp_path: Path) ->
     content = bytearray(log.read_bytes())
     at = content.index(b"secret-value-9")
     content[at : at + 1] = b"S"
-    log.write_bytes(content)
     if stopped.program.name == "actcd":
         # LevelDB's own log may legitimately be torn, so the damage has to be in a table.
         assert run_tool("defrag", f"--data-dir={data_dir}").returncode == 0
         damaged = max((data_dir / "member" / "db").glob("*.ldb"), key=lambda table: table.stat().st_size)
     else:
         damaged = data_dir / "member" / "snap" / "db"
+    log.write_bytes(content)
     store = bytearray(damaged.read_bytes())
     store[:4096] = bytes(4096)
     store[4096:8192] = bytes(len(store[4096:8192]))

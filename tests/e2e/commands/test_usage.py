@@ -85,7 +85,7 @@ def test_du_equals_the_count_of_a_snapshot_from_every_source(is_etcd, make_serve
     server.stop()
     for path in (snapshot, server.data_dir):
         assert by_name(command(server, "du", f"--from={path}", *EVERYTHING)) == counted(records, b"", 3)
-    snapshot.write_bytes(snapshot.read_bytes()[:20_000])
+    snapshot.write_bytes(snapshot.read_bytes()[:20_001])
     assert "cut off" in command(server, "du", f"--from={snapshot}", code=1)
 
 

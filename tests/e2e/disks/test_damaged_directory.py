@@ -107,7 +107,8 @@ def test_a_start_with_a_damaged_file_has_all_data_or_changes_nothing(killed, tmp
             else:
                 assert found == (records[: len(found)] if name.suffix == ".wal" else records), (name, how)
             shutil.rmtree(root)
-    assert refused >= {"CURRENT", "MANIFEST", ".ldb", ".log", ".records", ".wal", "db", "records", "wal"}
+    assert refused >= {"CURRENT", "MANIFEST", ".ldb", ".records", ".wal", "records", "wal"}
+    assert refused.isdisjoint({".log", "db"}), "the raft log has all entries"
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ import pytest
 from actcd import Node
 from actcd.proto import rpc_pb2 as pb
 from actcd.storage import plyvel
+from actcd.storage.leveldb_mappings import use_up_mappings
 from tests.e2e.client import connect
 from tests.e2e.harness import wait_for
 
@@ -17,10 +18,10 @@ pytestmark = pytest.mark.e2e
 KEYS_COUNT = 3000
 
 
-def databases_of(node):
+def databases():
     """Each batch and iterator of LevelDB keeps its database."""
     gc.collect()
-    return [each for each in gc.get_objects() if type(each) is plyvel.DB and node.data_dir.name in each.name]
+    return {each for each in gc.get_objects() if type(each) is plyvel.DB}
 
 
 def put_all(stubs):
@@ -31,14 +32,15 @@ def put_all(stubs):
 
 
 @pytest.mark.parametrize("dispatcher", ["loop", pytest.param("threads", marks=pytest.mark.extended)])
-def test_no_call_fails_during_renewals(dispatcher, monkeypatch):
+def test_no_call_fails_during_renewals(dispatcher, monkeypatch, tmp_path):
     monkeypatch.setattr("actcd.storage.bookkeeping.Bookkeeping.fullness", lambda _: 1.0)
     monkeypatch.setattr("actcd.storage.bookkeeping._PAUSE_FACTOR", 0)
     monkeypatch.setattr("actcd.storage.bookkeeping.WAIT_S", 30.0)
     monkeypatch.setattr("actcd.storage.bookkeeping.SYNC_S_MAX", 30.0)
-    ends, manifests = Event(), set()
+    use_up_mappings(tmp_path)
+    ends, manifests, others = Event(), set(), databases()
     with Node(settings={"dispatcher": dispatcher}) as node, connect(node.endpoint) as stubs:
-        assert databases_of(node)
+        assert databases() > others
         old = pb.RangeRequest(key=b"k", range_end=b"l", revision=put_all(stubs))
         expected = list(stubs.kv.Range(old).kvs)
         checks = [
@@ -66,4 +68,4 @@ def test_no_call_fails_during_renewals(dispatcher, monkeypatch):
             list(results)
         actors = [each for each in gc.get_objects() if type(each).__name__ in {"ApplyActor", "ServeActor"}]
     assert actors, "they stay, as in a program that refers to them"
-    assert databases_of(node) == []
+    assert databases() == others

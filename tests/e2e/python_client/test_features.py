@@ -30,7 +30,7 @@ from actcd.client import (
 )
 from actcd.net.dns_srv import LookupFailed, Srv
 from actcd.proto import lock_pb2, rpc_pb2
-from actcd.storage.bbolt.status import check_trailer
+from actcd.storage.bbolt.reader import BoltFile, HashCheck
 from tests.e2e.harness import Server, running, wait_for
 from tests.e2e.python_client.balancers import Relay
 
@@ -346,7 +346,7 @@ def test_a_member_is_maintained(client, member, tmp_path):
     admin.defragment()
     progress = []
     saved = admin.snapshot(tmp_path / "snapshot", on_progress=lambda *counts: progress.append(counts))
-    check_trailer(tmp_path / "snapshot")
+    BoltFile(tmp_path / "snapshot", hash_check=HashCheck.REQUIRED).close()
     assert progress[-1] == (saved.size_bytes, (tmp_path / "snapshot").stat().st_size)
     with pytest.raises(ZeroDivisionError):
         admin.snapshot(tmp_path / "failed", on_progress=lambda *_: 1 / 0)

@@ -35,6 +35,7 @@ from actcd.core.raft.messages import NO_NODE, Entry, EntryType, HardState
 from actcd.core.types import Index, Term
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, identify
 from actcd.files.filesystem import PosixFileSystem
+from actcd.files.unfinished import Unfinished
 from actcd.proto.raft_internal_pb2 import DowngradeVersionTestRequest, InternalRaftRequest
 from actcd.proto.rpc_pb2 import AuthUserAddRequest, PutRequest
 from actcd.storage.leveldb import open_leveldb
@@ -377,7 +378,7 @@ def test_force_ignores_an_unreadable_log(member: Path, capsys: pytest.CaptureFix
     content[100] ^= 0xFF
     segment.write_bytes(content)
     assert programs.run(TOOLS["migrate"], arguments) == EXIT_FAILED
-    assert "WAL contains newer entries" in capsys.readouterr().err
+    assert "is corrupt at offset" in capsys.readouterr().err
     assert programs.run(TOOLS["migrate"], [*arguments, "--force"]) == 0
     assert storage_version(member) is None
 
@@ -391,11 +392,12 @@ def test_a_migration_in_place_may_be_interrupted_at_any_step(member: Path, capsy
 
     before, folder = run("hashkv", str(member)), member / "member"
     shutil.copytree(folder / "db", member / "kept")
-    (folder / "snap" / "tmp-db").write_bytes(b"half a file")
+    remains = folder / Unfinished(member).path.name  # without its lock
+    remains.write_bytes(b"half a file")
     assert "for etcd" in run("migrate", f"--data-dir={member}", "--to=etcd")
     assert not (folder / "db").exists()
     shutil.move(member / "kept", folder / "db")
-    (folder / "db.part").mkdir()
+    remains.mkdir()
     assert run("hashkv", str(member)) == before
     with pytest.raises(DataDirectoryError, match="--to actcd"):
         identify(member)

@@ -182,7 +182,7 @@ def test_a_directory_in_use_is_left_alone(snapshot: Path, tmp_path: Path, capsys
     wal_dir.mkdir()
     (wal_dir / "precious.wal").touch()
     assert run(["restore", str(snapshot), f"--data-dir={tmp_path / 'other'}", f"--wal-dir={wal_dir}"]) == EXIT_FAILED
-    assert f"is not empty: choose another one, or remove {wal_dir / 'precious.wal'}" in capsys.readouterr().err
+    assert f"is not empty: choose another one, or move {wal_dir / 'precious.wal'} away" in capsys.readouterr().err
     assert sorted(path.name for path in tmp_path.iterdir()) == ["backup.db", "data", "wal"]
     assert [path.name for path in data_dir.iterdir()] == ["precious"]
 

@@ -18,8 +18,9 @@ from actcd.core.mvcc.record import tagged
 from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState
 from actcd.core.types import Index, MemberId, Term
 from actcd.daemon.bootstrap.datadir import DataDirectory, take
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
-from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrapError, BootstrappedServer, bootstrap_storage
+from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrappedServer, bootstrap_storage
 from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.codec import encode_conf_change

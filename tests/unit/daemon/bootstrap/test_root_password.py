@@ -3,8 +3,8 @@
 import pytest
 
 from actcd.config.load import SystemInfo, load_file
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.root_password import read_root_password
-from actcd.daemon.bootstrap.storage import BootstrapError
 
 PASSWORD = "sésame ouvre"
 

@@ -11,7 +11,7 @@ import pytest
 from actcd.core.membership.lost_data import outlived, rolled_back
 from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import DataDirectoryError
-from actcd.daemon.bootstrap.storage import BootstrapError
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.seats.damage import damage_in
 from actcd.daemon.seats.folder import DAY_S, Busy, SeatFolder
 from actcd.storage.schema import StorageError
@@ -35,7 +35,7 @@ def contents(*folders):
 
 @pytest.mark.parametrize("has_store", [True, False])
 def test_a_recovery_is_installed_after_a_crash_at_any_step(has_store, tmp_path, monkeypatch):
-    move = shutil.move
+    move = os.rename
     for step in itertools.count():
         root, moves = tmp_path / str(step), itertools.count()
         folder = filled(root / "data", "old", wal=root / "wal")
@@ -50,7 +50,7 @@ def test_a_recovery_is_installed_after_a_crash_at_any_step(has_store, tmp_path, 
                 raise KeyboardInterrupt
             move(*args, **kwargs)
 
-        monkeypatch.setattr(shutil, "move", crashing)
+        monkeypatch.setattr(os, "rename", crashing)
         try:
             folder.install_recovered(0.0)
         except KeyboardInterrupt:

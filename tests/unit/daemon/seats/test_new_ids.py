@@ -16,7 +16,7 @@ from actcd.daemon.seats import folder as folder_module
 from actcd.daemon.seats import new_ids
 from actcd.daemon.seats.folder import SeatFolder
 from actcd.daemon.seats.new_ids import draw_ids, provisional_cluster
-from actcd.files import replace
+from actcd.files import replace, streams
 from actcd.files.filesystem import PosixFileSystem
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.log import WriteAheadLog
@@ -43,7 +43,7 @@ def test_each_copy_gets_other_ids_after_a_crash_at_any_step(tmp_path, monkeypatc
             return lambda *arguments: 1 / 0 if next(calls) == step else work(*arguments)
 
         with monkeypatch.context() as patches:
-            syncs = (folder_module, "sync_path"), (replace, "full_sync"), (replace, "sync_folder_if_possible")
+            syncs = (folder_module, "sync_path"), (streams, "full_sync"), (replace, "sync_folder_if_possible")
             for module, name in (*syncs, (new_ids, "write_log"), (new_ids, "_applier")):
                 patches.setattr(module, name, crashing(getattr(module, name)))
             try:
