@@ -128,6 +128,7 @@ class PageNode(PeerNode):
     @override
     def catch_up(self, then: Callable[[], None]) -> None:
         del self._reads.next[:-READS_MAX]
+        self._reads.repeat_round(self._clock.monotonic_s())  # raft has dropped it if there was no leader yet
         self._reads.add(supervision.bound(then), self._clock.monotonic_s())
 
     @override
