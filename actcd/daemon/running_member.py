@@ -70,6 +70,7 @@ class RunningMember:
         for any_of in (
             (node.published, node.disk_full_at_start),
             (node.may_serve,),
+            (node.revisions_agree, node.disk_full_at_start),
             (node.secured, node.disk_full_at_start),
         ):
             while not given_up() and not self._host.retired:

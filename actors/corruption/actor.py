@@ -1,7 +1,8 @@
 """CorruptionActor: compares the data of the members.
 
 It makes the same three checks as etcd: once before this member serves clients; periodically on the leader; and after
-each compaction on the leader. core/alarms/corruption.py evaluates the hashes.
+each compaction on the leader. core/alarms/corruption.py evaluates the hashes. In a new or restored cluster, it also
+compares revisions, which shows whether the members began with the same data.
 
 The hashes cover the stored records, but clients read data derived from them. Therefore, if any of these checks is
 enabled, each member also checks periodically that its own store is consistent. If it is not, the next start derives
@@ -22,6 +23,7 @@ from actcd.actors.corruption.initial import CorruptionError, InitialCheck
 from actcd.actors.corruption.leader import CompactionCheck, PeriodicCheck
 from actcd.actors.corruption.own_store import OWN, OWN_S, OwnStoreCheck
 from actcd.actors.corruption.removed_alarms import RemovedAlarms
+from actcd.actors.corruption.revisions import RevisionCheck
 from actcd.actors.messages.apply import MarkForRebuild, ObserveCluster, ReportApplied
 from actcd.actors.messages.common import MembershipUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.corruption import CorruptionMessage
@@ -61,6 +63,8 @@ class CheckSchedule(NamedTuple):
     """Interval of the check after compactions; 0 disables it."""
     by_majority: bool = False
     """Whether only a majority of independent hashes can find a member corrupt, because it is then rebuilt."""
+    revisions: bool = False
+    """Whether the members may have begun with different data, so that their revisions are compared."""
 
     @property
     def own_s(self) -> float:
@@ -75,17 +79,20 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
     """Compares the members' hashes.
 
     Owns: running checks. Tells: ApplyActor (queries), PeerTransportActor (requests to other
-    members), RaftActor (reads, alarms). Resolves *may_serve* once. Fails when: never by itself.
+    members), RaftActor (reads, alarms). Resolves *may_serve* and *revisions_agree* once.
+    Fails when: never by itself.
     """
 
     def __init__(
         self,
         dispatcher: Dispatcher,
         *,
+        cluster_id: int,
         local: MemberId,
         checks: CheckSchedule,
         first_timeout_s: float,
         may_serve: Future[None],
+        revisions_agree: Future[None],
         clock: Clock,
         apply: Address[ApplyMessage],
         raft: Address[RaftMessage],
@@ -96,6 +103,7 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         super().__init__(dispatcher)
         self._checks = checks
         self._may_serve = may_serve
+        self._revisions_agree = revisions_agree
         self._clock = clock
         self._apply = apply
         self._raft = raft
@@ -107,7 +115,12 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         )
         self._findings = findings = Findings(replies, raft, self.actor_ref, clock, logger)
         self._initial = InitialCheck(
-            local, first_timeout_s, may_serve, replies, hashes, findings, clock, logger, by_majority=checks.by_majority
+            *(local, first_timeout_s, may_serve, replies, hashes, findings, clock, logger),
+            by_majority=checks.by_majority,
+            may_blame=not checks.revisions,
+        )
+        self._revisions = RevisionCheck(
+            cluster_id, local, revisions_agree, replies, self._reads, hashes, findings, clock, self._initial.add
         )
         self._copy = CopyCheck(replies, apply, hashes, findings, clock)
         own_first_s = clock.monotonic_s() + (0.0 if checks.initial else checks.own_s)
@@ -124,14 +137,16 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         self._removed_alarms = RemovedAlarms(replies, raft, self.actor_ref, logger)
         self._has_leader = False
         self._leader_checks = (
-            PeriodicCheck(local, checks.periodic_s, hashes, findings, clock, self._reads),
-            CompactionCheck(local, checks.compaction_s, hashes, findings, clock, replies),
+            PeriodicCheck(local, checks.periodic_s, hashes, findings, clock, self._revisions.may_blame, self._reads),
+            CompactionCheck(local, checks.compaction_s, hashes, findings, clock, self._revisions.may_blame, replies),
         )
 
     def setup(self) -> None:
         """Subscribe to the cluster's members and its leader."""
         if not self._checks.initial:
             self._may_serve.set_result(None)
+        if not self._checks.revisions:
+            self._revisions_agree.set_result(None)
         self._apply.tell(ObserveCluster(self.actor_ref))
         self._raft.tell(ObserveRole(self.actor_ref))
 
@@ -151,10 +166,12 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
                 first, self._hashes.cluster = self._hashes.cluster is None, message
                 if first and self._checks.initial:
                     self._initial.start()
+                if first and self._checks.revisions:
+                    self._revisions.start()
             case SoftState():
                 self._has_leader = bool(message.leader)
-                if not message.is_leader:
-                    self._reads.take_all()
+                if message.leader:
+                    self._reads.repeat_round(self._clock.monotonic_s())
                 for check in self._leader_checks:
                     check.take_role(message)
             case ProposalsDropped():
@@ -168,6 +185,7 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         self._reads.tick(now_s)
         self._findings.tick()
         self._initial.tick(now_s)
+        self._revisions.tick(now_s)
         self._own.tick(now_s)
         if self._checks.by_majority:
             self._copy.tick(now_s)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.raft import Propose
 from actcd.actors.messages.state_questions import ActiveAlarms
+from actcd.core.alarms.revisions import RESTORE_ONE_FILE
 from actcd.core.apply.applier import encode_activation
 from actcd.core.metrics import Sample
 from actcd.core.types import MemberId, RequestId
@@ -70,6 +71,14 @@ class Findings:
             )
         if outcome is PASSED:
             self._logger.info("corruption check passed", **about)
+
+    def report_revisions(self, revisions: str) -> None:
+        """Log that the same entries have led the members to different *revisions*."""
+        self._logger.error(
+            "the members began with different data, as after restores from different files",
+            revisions=revisions,
+            remedy=RESTORE_ONE_FILE,
+        )
 
     def raise_alarm(self, member: MemberId) -> None:
         """Raise the CORRUPT alarm for *member*."""

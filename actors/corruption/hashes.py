@@ -1,8 +1,9 @@
-"""The hashes of the members' data, for the corruption checks."""
+"""The hashes and revisions of the members' data, for the corruption checks."""
 
 from __future__ import annotations
 
 from functools import partial
+from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
 import google_crc32c
@@ -13,7 +14,13 @@ from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core.alarms.copy_mark import COPY_MARK
 from actcd.core.alarms.corruption import PeerHash, PeerHashError
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
-from actcd.services.http.peer_requests import HASH_PATH, decode_hash_response, encode_hash_request
+from actcd.services.http.peer_requests import (
+    CONFIRMED_MEMBERS_PATH,
+    HASH_PATH,
+    decode_hash_response,
+    decode_revision,
+    encode_hash_request,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -114,16 +121,34 @@ class MemberHashes:
 
         question = encode_hash_request(_LATEST if is_latest else revision)
         for member in asked:
-            token = self._replies.expect(partial(with_answer, member))
-            self._peers.tell(
-                PeerRequest(
-                    token,
-                    member,
-                    "GET",
-                    HASH_PATH,
-                    question,
-                    self._requester,
-                    timeout_s,
-                    content_type="application/json",
-                )
-            )
+            self._get(member, HASH_PATH, question, partial(with_answer, member), timeout_s)
+
+    def request_revision(
+        self, cluster_id: int, member: MemberId, then: Callable[[int, bool], None], timeout_s: float
+    ) -> None:
+        """Call *then* with the revision of *member*, 0 without a response, and whether the read was linearizable.
+
+        An actcd catches up before it lists its members, and computes nothing for the hash at revision 0.
+        """
+
+        def with_members(answer: object) -> None:
+            if isinstance(answer, PeerResponse):
+                has_caught_up = answer.status == HTTPStatus.OK
+                self._get(member, HASH_PATH, encode_hash_request(0), partial(with_hash, has_caught_up), timeout_s)
+            else:
+                with_hash(False, None)
+
+        def with_hash(has_caught_up: bool, answer: object) -> None:
+            # A member of another cluster may answer at this address.
+            if isinstance(answer, PeerResponse) and answer.cluster_id == f"{cluster_id:x}":
+                then(decode_revision(answer.body), has_caught_up)
+            else:
+                then(0, has_caught_up)
+
+        self._get(member, CONFIRMED_MEMBERS_PATH, b"", with_members, timeout_s)
+
+    def _get(self, member: MemberId, path: str, body: bytes, then: Callable[[object], None], timeout_s: float) -> None:
+        token = self._replies.expect(then)
+        self._peers.tell(
+            PeerRequest(token, member, "GET", path, body, self._requester, timeout_s, content_type="application/json")
+        )

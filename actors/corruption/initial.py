@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.corruption.hashes import HASH_TIMEOUT_S
 from actcd.actors.messages.state_questions import CurrentRevision
-from actcd.core.alarms.corruption import WHOLE_CLUSTER, compaction_verdict, compare
+from actcd.core.alarms.corruption import WHOLE_CLUSTER, PeerHash, compaction_verdict, compare
+from actcd.core.alarms.revisions import RESTORE_ONE_FILE, describe_revisions
 from actcd.core.membership.lost_data import RECOVERING
 
 if TYPE_CHECKING:
@@ -52,8 +53,13 @@ class InitialCheck:
         logger: structlog.stdlib.BoundLogger,
         *,
         by_majority: bool,
+        may_blame: bool,
     ) -> None:
-        """With *by_majority*, a member is corrupt only if it differs from a majority. Clients wait for the result."""
+        """With *by_majority*, a member is corrupt only if it differs from a majority. Clients wait for the result.
+
+        Without *may_blame*, the log and the alarm name the whole cluster instead of a member.
+        """
+        self._may_blame = may_blame
         self._by_majority = by_majority
         self._local = local
         self._first_timeout_s = first_timeout_s
@@ -65,6 +71,8 @@ class InitialCheck:
         self._logger = logger
         self._left: set[MemberId] = set()
         """Members that were not compared yet. Empty before the start and after the end."""
+        self._added: set[MemberId] = set()
+        """Members that join `_left` after the running comparison."""
         self._own: HashKv | None = None
         self._next_s = 0.0
         self._retry_s = RETRY_S_MIN
@@ -78,8 +86,14 @@ class InitialCheck:
         self._left = set(self._hashes.others())
         self._check()
 
+    def add(self, member: MemberId) -> None:
+        """Compare *member* at the current revision, even if it has passed at an earlier one."""
+        self._added.add(member)
+
     def tick(self, now_s: float) -> None:
         """Repeat the comparison with the members that are left."""
+        if self._added and not self._under_way:
+            self._left, self._added, self._own, self._next_s = self._left | self._added, set(), None, now_s
         if self._left and not self._under_way and now_s >= self._next_s:
             self._check()
 
@@ -115,15 +129,18 @@ class InitialCheck:
     def _judge(self, own: HashKv, answers: dict[MemberId, Answer]) -> None:
         self._under_way = False
         found = compare(own, answers)
-        self._findings.report(INITIAL, own, found)
+        self._findings.report(INITIAL, own, found.blaming_only(lambda _: self._may_blame))
         if found.alarms and self._by_majority and not self._is_outvoted(own, answers):
             return
         if found.alarms and not self._may_serve.done():
             self._left.clear()
             reasons = "; ".join(f"{member:x}: {reason}" for member, reason in found.alarms)
+            revisions = {f"{member:x}": it.current if isinstance(it, PeerHash) else 0 for member, it in answers.items()}
+            reasons += f"; {describe_revisions({f'{self._local:x}': own.revision} | revisions)}"
             self._may_serve.set_exception(
                 CorruptionError(
-                    f"{self._local:x} found data inconsistency with peers ({reasons}). If the other members "
+                    f"{self._local:x} found data inconsistency with peers ({reasons}). If the members were restored "
+                    f"from different files, {RESTORE_ONE_FILE}. If only the other members "
                     f"were emptied or restored, they are younger than this one. {RECOVERING}. Only if they have the "
                     "right data, remove this member from the cluster, and add it again with an empty data directory"
                 )
@@ -131,7 +148,7 @@ class InitialCheck:
             return
         if found.alarms:
             # Clients are being served already, so the alarm is necessary. Two hashes do not show which member is wrong.
-            self._findings.raise_alarm(self._local)
+            self._findings.raise_alarm(self._local if self._may_blame else WHOLE_CLUSTER)
         self._left = set(found.left)
         if any(answer.for_good for answer in found.left.values()):
             self._own, self._incomparable_revision = None, own.revision  # comparing another revision may succeed

@@ -32,8 +32,17 @@ COMPACTION: Final = "compaction"
 class LeaderCheck:
     """The schedule of one check, which runs at its interval and in one term at a time."""
 
-    def __init__(self, local: MemberId, every_s: float, hashes: MemberHashes, findings: Findings, clock: Clock) -> None:
-        """*every_s*: 0 disables the check."""
+    def __init__(
+        self,
+        local: MemberId,
+        every_s: float,
+        hashes: MemberHashes,
+        findings: Findings,
+        clock: Clock,
+        may_blame: Callable[[MemberId], bool],
+    ) -> None:
+        """*every_s*: 0 disables the check. An alarm names the whole cluster unless *may_blame* accepts its member."""
+        self._may_blame = may_blame
         self._local = local
         self._every_s = every_s
         self._hashes = hashes
@@ -68,6 +77,7 @@ class LeaderCheck:
         self._busy_term = Term(0)
 
     def _report(self, check: str, own: HashKv, found: Verdict) -> None:
+        found = found.blaming_only(self._may_blame)
         self._findings.report(check, own, found)
         for member, _ in found.alarms:
             self._findings.raise_alarm(member)
@@ -83,9 +93,10 @@ class PeriodicCheck(LeaderCheck):
         hashes: MemberHashes,
         findings: Findings,
         clock: Clock,
+        may_blame: Callable[[MemberId], bool],
         reads: ReadIndexQueue[Callable[[], None]],
     ) -> None:
-        super().__init__(local, every_s, hashes, findings, clock)
+        super().__init__(local, every_s, hashes, findings, clock, may_blame)
         self._reads = reads
         self._retry_s = RETRY_S_MIN
         """Delay before members that could not be compared are asked again. The interval is its maximum."""
@@ -130,9 +141,10 @@ class CompactionCheck(LeaderCheck):
         hashes: MemberHashes,
         findings: Findings,
         clock: Clock,
+        may_blame: Callable[[MemberId], bool],
         replies: PendingReplies,
     ) -> None:
-        super().__init__(local, every_s, hashes, findings, clock)
+        super().__init__(local, every_s, hashes, findings, clock, may_blame)
         self._replies = replies
         self._checked_revision = 0
         """All compactions up to this revision have been checked."""

@@ -146,3 +146,12 @@ def decode_hash_response(status: int, body: bytes, revision: int, *, is_latest: 
     if at != revision:
         return PeerHashError(f"its hash is for revision {at}", for_good=True)
     return PeerHash(HashKv(made, at, compact_revision), current, fields.get("is_copy") is True)
+
+
+def decode_revision(body: bytes) -> int:
+    """Return the member's current revision in its response with any hash; 0 if it has none."""
+    try:
+        revision = json.loads(body)["header"]["revision"]
+    except (ValueError, LookupError, TypeError, RecursionError):
+        return 0
+    return revision if type(revision) is int and revision > 0 else 0

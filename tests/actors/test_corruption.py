@@ -42,17 +42,22 @@ CLUSTER = MembershipUpdate(tuple(Member(each, ("http://x",), name=f"m{each}") fo
 class Member1:
     """A CorruptionActor on a small store. Tests provide the other members' responses."""
 
-    def __init__(self, *, initial: bool = False, periodic_s: float = 0.0, compaction_s: float = 0.0) -> None:
+    def __init__(
+        self, *, initial: bool = False, periodic_s: float = 0.0, compaction_s: float = 0.0, revisions: bool = False
+    ) -> None:
         self.dispatcher = TestDispatcher()
         self.apply, self.raft, self.peers = FakeMailbox(), FakeMailbox(), FakeMailbox()
         self.may_serve: Future[None] = Future()
+        self.revisions_agree: Future[None] = Future()
         self.applier = make_applier()
         self.log = Log()
         self.put(3)
         self.actor = self.dispatcher.spawn(
             CorruptionActor,
             local=LOCAL,
-            checks=CheckSchedule(initial, periodic_s, compaction_s),
+            checks=CheckSchedule(initial, periodic_s, compaction_s, revisions=revisions),
+            cluster_id=0xC1,
+            revisions_agree=self.revisions_agree,
             first_timeout_s=7.0,
             may_serve=self.may_serve,
             clock=self.dispatcher.clock,
@@ -230,6 +235,84 @@ def test_a_single_member_serves_immediately() -> None:
     alone = Member1()
     assert alone.may_serve.result(0) is None
     assert alone.asked() == {}
+
+
+# -- revisions in a new cluster ---------------------------------------------------------------------------------------
+
+STARTED = CLUSTER._replace(members=tuple(each._replace(client_urls=("http://x",)) for each in CLUSTER.members))
+
+
+def compare_revisions(member, *of_b, status=200, cluster_id="c1", writes_count=0):
+    """Let B report these revisions in turn, while C is silent. Return the proposed alarms. The member has 4."""
+    revisions, proposals = iter(of_b), []
+    while member.raft.messages or member.peers.messages:
+        for message in member.raft.take():
+            if isinstance(message, ReadIndex):
+                member.tell(ReadIndexResult(message.context, Index(member.applier.store.applied_index)))
+            else:
+                proposals.append(message)
+        for asked in member.peers.take():
+            if asked.member == C or not of_b:
+                member.answer(asked, None)
+            elif asked.path == HASH_PATH:
+                member.put(writes_count)
+                member.tell(Reply(asked.token, PeerResponse(200, hash_page(member.own, next(revisions)), cluster_id)))
+            else:
+                member.tell(Reply(asked.token, PeerResponse(status, b"", cluster_id)))
+    member.raft.messages.extend(proposals)
+    return set(member.alarms())
+
+
+@pytest.mark.parametrize(("revision", "status"), [(3, 200), (5, 200), (5, 404)], ids=["lower", "higher", "higher-etcd"])
+def test_clients_wait_until_a_member_with_another_revision_is_removed(revision, status):
+    member = Member1(revisions=True)
+    assert compare_revisions(member, revision, revision, status=status) == {0}
+    member.tell(STARTED)
+    member.pass_time(HOUR_S)
+    compare_revisions(member)
+    assert not member.revisions_agree.done(), "silence does not end the difference"
+    member.tell(CLUSTER._replace(members=CLUSTER.members[::2]))
+    member.pass_time(1.0)
+    assert member.revisions_agree.done()
+
+
+@pytest.mark.parametrize(
+    ("revisions", "peer"),
+    [((4,), {}), ((), {}), ((3,), {"status": 404}), ((2, 4), {}), ((9,), {"cluster_id": "c2"})],
+    ids=["equal", "silent", "lagging-etcd", "crashed-between-the-requests", "of-another-cluster"],
+)
+def test_clients_are_served_unless_a_difference_is_proven(revisions, peer):
+    member = Member1(revisions=True)
+    assert not member.revisions_agree.done()
+    assert compare_revisions(member, *revisions, **peer) == set()
+    assert member.revisions_agree.done()
+
+
+def test_a_silent_member_is_compared_once_it_has_started_in_this_cluster():
+    """Until then, a member with the data from before the restore may answer at its address."""
+    member = Member1(revisions=True)
+    compare_revisions(member)
+    member.pass_time(HOUR_S)
+    assert compare_revisions(member, 9, 9) == set()
+    member.tell(STARTED)
+    member.pass_time(0.1)
+    assert compare_revisions(member, 9, 9) == {0}
+
+
+def test_hashes_are_compared_if_writes_may_have_hidden_a_difference():
+    member = Member1(revisions=True)
+    assert compare_revisions(member, 5, writes_count=2) == set()
+    member.pass_time(0.1)
+    member.answer(member.asked()[B], member.own._replace(hash=1))
+    assert member.alarms() == [0]
+
+
+def test_the_leader_blames_no_member_whose_revision_was_not_compared():
+    member = Member1(revisions=True, periodic_s=60.0)
+    compare_revisions(member)
+    member.tell(LEADS)
+    member.pass_time(60.0)
+    assert compare_revisions(member, 9) == {0}
 
 
 # -- while leading ----------------------------------------------------------------------------------------------------

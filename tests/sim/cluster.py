@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import pytest
 
+from actcd.core.alarms.alarm_store import Alarm
 from actcd.core.raft.role import Role
 from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
 from actcd.testing.history.revisions import Failure
@@ -202,6 +203,8 @@ class Cluster:
                 raise Failure(f"the write of {value!r} was rejected, but took effect at revision {revision}")
         for member in self.members:
             member.check_whole()
+            if member.booted.applier.alarms.active(Alarm.CORRUPT):
+                raise Failure(f"{member.name} has the alarm CORRUPT, although all stores are equal")
         if self.floor > self.truth.revision:
             raise Failure(f"revision {self.floor} was acknowledged, but the store is at {self.truth.revision}")
 

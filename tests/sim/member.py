@@ -270,7 +270,7 @@ class SimMember:
         host = self.host
         if host is None or not host.alive:
             return
-        if self._node.published.done():
+        if self._node.published.done() and self._node.revisions_agree.done():
             for client in self._node.clients:
                 client.tell(StartServing())
         else:

@@ -14,6 +14,7 @@ from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, S
 from actcd.actors.messages.raft import PeerGone, SetTransport, Step, Unreachable
 from actcd.actors.messages.seat import AskSeat, FollowSeats
 from actcd.core.raft.messages import MessageType
+from actcd.services.http.peer_requests import CONFIRMED_MEMBERS_PATH
 from tests.sim.describe import describe_raft
 from tests.sim.pages import SimPages
 from tests.sim.snapshot_transfers import SnapshotTransfers
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
     from tests.sim.settings import Settings
 
 DIALS_AGAIN_S = 1.0
+PAGES_TICK_S = 0.1
 UNREACHABLE_REPORTED = 0.5
 """Probability that the sender is notified of a lost message."""
 
@@ -157,6 +159,13 @@ class Network:
             peers = self._ports.get(asked.member)
             if peers is not None and not forth.cut:
                 peers.pages.handle(asked, lambda got: self.schedule.after(self.delay_s(), lambda: answer(got)))
+                if asked.path == CONFIRMED_MEMBERS_PATH:
+                    tick(peers)
+
+        def tick(peers: SimPeers) -> None:
+            if not answered and self._ports.get(asked.member) is peers:
+                peers.pages.tick()
+                self.schedule.after(PAGES_TICK_S, lambda: tick(peers))
 
         self.schedule.note(sender.name, f"asks {asked.member:x} for {asked.path}")
         self.schedule.after(self.delay_s(), arrive)

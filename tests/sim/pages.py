@@ -68,6 +68,10 @@ class SimPages:
         """Answer another member's request, immediately or later."""
         request = HttpRequest(asked.method, asked.path, "", {}, asked.body, "peer", secure=False, common_name=None)
         self.handler.handle(request, Responder(answered))
+        self.tick()
+
+    def tick(self) -> None:
+        """Continue the reads that pages wait for."""
         self._node.handle(Tick(self._clock.monotonic_s()))
 
     def tell(self, message: Any) -> None:

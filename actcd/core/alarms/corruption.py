@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.core.types import MemberId
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Mapping, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
 
     from actcd.core.mvcc.upkeep.hashing import HashKv
 
@@ -53,6 +53,16 @@ class Verdict(NamedTuple):
     def passed(self) -> bool:
         """Whether all members were compared and are equal."""
         return not self.alarms and not self.left
+
+    def blaming_only(self, may_blame: Callable[[MemberId], bool]) -> Verdict:
+        """Return this verdict with the whole cluster in place of each member that *may_blame* rejects."""
+        alarms = [
+            (member, reason)
+            if member == WHOLE_CLUSTER or may_blame(member)
+            else (WHOLE_CLUSTER, f"{member:x}: {reason}")
+            for member, reason in self.alarms
+        ]
+        return Verdict(alarms, self.left)
 
 
 def compare(own: HashKv, answers: Mapping[MemberId, Answer]) -> Verdict:

@@ -94,6 +94,7 @@ MESSAGES: Final = {
     ),
     "connection-ended": "ended a client's connection",
     "corruption-check-incomplete": ("could not compare this member with another; the comparison will be repeated"),
+    "members-unequal": "the members began with different data, as after restores from different files",
     "corruption-found": "corruption was found",
     "data-dir-mode": "directory does not have the recommended mode",
     "data-dir-unknown-file": "found invalid file under data directory",

@@ -24,6 +24,8 @@ from actcd.actors.runtime.address import Delivery
 from actcd.actors.watch import WatchActor
 from actcd.config.compaction import parse_auto_compaction
 from actcd.config.feature_gates import is_on
+from actcd.core.alarms.alarm_store import Alarm
+from actcd.core.alarms.corruption import WHOLE_CLUSTER
 from actcd.core.alarms.quota import Quota
 from actcd.core.alarms.quota_warning import QuotaWarning
 from actcd.core.lease.lessor import Lessor
@@ -89,7 +91,8 @@ def make_schedule(config: Config, clock: Clock) -> Schedule | None:
 def make_checks(config: Config, booted: BootstrappedServer) -> CheckSchedule:
     """Return the schedule of data comparisons with other members.
 
-    A new member makes no initial comparison, because it has no data.
+    A new member makes no initial comparison of hashes, because it has no data. Seats compare their revisions before
+    they start a member (core/seats/own_step.py).
     """
     gates, features = config.member.feature_gates, config.features
     return CheckSchedule(
@@ -97,7 +100,15 @@ def make_checks(config: Config, booted: BootstrappedServer) -> CheckSchedule:
         periodic_s=features.corrupt_check_time_s,
         compaction_s=features.compact_hash_check_time_s if is_on(gates, "CompactHashCheck") else 0.0,
         by_majority=bool(config.seats.members),
+        revisions=is_on(gates, "InitialCorruptCheck") and not config.seats.members and _may_have_begun_unequal(booted),
     )
+
+
+def _may_have_begun_unequal(booted: BootstrappedServer) -> bool:
+    """Return whether the member has peers, and its log still begins with the founding, or an alarm is unresolved."""
+    is_young = booted.is_founder or booted.is_restored or (booted.restarted and not booted.snapshot_index)
+    has_alarm = (WHOLE_CLUSTER, Alarm.CORRUPT) in booted.applier.active_alarms()
+    return len(booted.known or booted.applier.cluster.members) != 1 and (is_young or has_alarm)
 
 
 def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
@@ -256,6 +267,8 @@ def spawn_maintenance(
     published: Future[None],
     disk_full_at_start: Future[None],
     may_serve: Future[None],
+    revisions_agree: Future[None],
+    checks: CheckSchedule,
     secured: Future[None],
 ) -> Address[ObserveDiskSpace]:
     """Spawn the background actors; return DiskSpaceActor, which provides the free space on the disk."""
@@ -295,10 +308,12 @@ def spawn_maintenance(
         )
     wiring.spawn(
         CorruptionActor,
+        cluster_id=booted.metadata.cluster_id,
         local=wiring.member_id,
-        checks=make_checks(config, booted),
+        checks=checks,
         first_timeout_s=wiring.request_timeout_s,
         may_serve=may_serve,
+        revisions_agree=revisions_agree,
         clock=env.clock,
         apply=storage.apply,
         raft=cluster.raft,

@@ -14,7 +14,7 @@ from actcd.daemon.logging.logger import peer_names, write_notes
 from actcd.daemon.reload import RefusalGauge
 from actcd.daemon.unit_status import UnitStatus
 from actcd.daemon.wiring.clients import spawn_listeners
-from actcd.daemon.wiring.cluster import spawn_cluster, spawn_initial_root, spawn_maintenance, spawn_seat
+from actcd.daemon.wiring.cluster import make_checks, spawn_cluster, spawn_initial_root, spawn_maintenance, spawn_seat
 from actcd.daemon.wiring.environment import Environment, Wiring
 from actcd.daemon.wiring.extension_host import ExtensionHost
 from actcd.daemon.wiring.extension_loader import notes_of
@@ -48,6 +48,8 @@ class MemberActors(NamedTuple):
     """Resolved if its disk is too full for `published` and `secured`, and it may serve the state before its start."""
     may_serve: Future[None]
     """Resolved once its data was compared with the others'.  Raises CorruptionError if it differs."""
+    revisions_agree: Future[None]
+    """Resolved unless a peer that responds began with other data.  That needs a leader."""
     secured: Future[None]
     """Resolved once authentication is on; from the start without `initial-root-password-file`."""
     extensions: ExtensionHost
@@ -62,6 +64,7 @@ def assemble(
     config: Config, booted: BootstrappedServer, env: Environment, extensions: Sequence[Extension] = ()
 ) -> MemberActors:
     """Spawn the member's actors, like etcd's `Server.Start`.  The supervisor starts *extensions* later, on request."""
+    checks = make_checks(config, booted)  # reads the store, which then belongs to ApplyActor
     wiring = Wiring(config, booted, env)
     storage = spawn_storage(wiring)
     storage.apply.tell(ObserveCluster(peer_names(env.log)))
@@ -69,10 +72,13 @@ def assemble(
     published: Future[None] = Future()
     disk_full_at_start: Future[None] = Future()
     may_serve: Future[None] = Future()
-    for outcome in (published, disk_full_at_start, may_serve):
+    revisions_agree: Future[None] = Future()
+    for outcome in (published, disk_full_at_start, may_serve, revisions_agree):
         outcome.set_running_or_notify_cancel()
     secured = spawn_initial_root(wiring, storage, cluster)
-    space = spawn_maintenance(wiring, storage, cluster, published, disk_full_at_start, may_serve, secured)
+    space = spawn_maintenance(
+        wiring, storage, cluster, published, disk_full_at_start, may_serve, revisions_agree, checks, secured
+    )
 
     refused = RefusalGauge()
 
@@ -119,6 +125,7 @@ def assemble(
         published,
         disk_full_at_start,
         may_serve,
+        revisions_agree,
         secured,
         hosted,
         cluster.watch,

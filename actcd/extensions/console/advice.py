@@ -38,8 +38,9 @@ _ALARMS: Final = {
     "CORRUPT": (
         "has other data than the other members",
         (
-            "The cluster rejects reads and writes. Stop that member, remove it from the cluster, delete its data "
-            "directory, and add it as a new member; then disarm this alarm. If several are named, restore a backup."
+            "The cluster rejects reads and writes. Stop that member, remove it from the cluster, move its data "
+            "directory aside, and add it as a new member; then disarm this alarm. If several are named, or none, "
+            "restore one backup for all members."
         ),
     ),
 }

@@ -17,7 +17,7 @@ from actcd.core.alarms.corruption import (
 )
 from actcd.core.mvcc.upkeep.hashing import HashKv
 from actcd.core.types import MemberId
-from actcd.services.http.peer_requests import decode_hash_response, encode_hash_request
+from actcd.services.http.peer_requests import decode_hash_response, decode_revision, encode_hash_request
 
 A, B, C, D = MemberId(1), MemberId(2), MemberId(3), MemberId(4)
 OWN = HashKv(hash=100, revision=10, compact_revision=4)
@@ -111,3 +111,8 @@ def test_other_responses_are_errors(status: int, body: bytes, for_good: bool) ->
     answer = decode_hash_response(status, body, 10)
     assert isinstance(answer, PeerHashError)
     assert answer.for_good is for_good
+
+
+@pytest.mark.parametrize("body", [b"\xff", b"[]", b"{}", b'{"header":{"revision":"7"}}', b'{"header":{"revision":-1}}'])
+def test_a_response_without_a_valid_revision_has_none(body):
+    assert decode_revision(body) == 0
