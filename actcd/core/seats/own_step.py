@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.core.alarms.revisions import describe_revisions
 from actcd.core.membership.cluster import cluster_id_of
 from actcd.core.membership.force_new_cluster import is_removal_credible
 from actcd.core.membership.member import Member
@@ -167,6 +168,12 @@ def _start_shared_restore(own: Report, survey: Survey) -> Start | Vote | MoveAsi
     if (leader := survey.leader()) is not None and own.name in dict(leader.listed):
         return MoveAside(f"it was restored for several members, and {leader.name} leads the cluster")
     restored, needed = [report for report in survey.heard if report.shares_restore], quorum(len(survey.listed))
+    revisions = {report.name: report.revision for report in restored}
+    if len({*revisions.values()} - {0}) > 1:  # releases up to 0.6.0 report 0
+        return Wait(
+            f"a person: the seats were restored with different data: {describe_revisions(revisions)}. Run "
+            "`actcd cluster restore` with the right file"
+        )
     empty = {report.name for report in survey.heard if report.state is State.EMPTY}
     votes = [report.vote for report in restored if report.vote and report.vote not in empty]
     if votes.count(own.name) >= needed:

@@ -378,6 +378,17 @@ def test_a_restore_is_not_undone_from_a_seat_that_was_behind_or_empty():
     assert [better_copy(name, scene.survey, status(scene.survey, None)) for name in "abcd"] == ["", "", "a", "a"]
 
 
+def test_seats_with_different_restored_revisions_wait_for_a_person():
+    scene = Scene(voters="")
+    scene.change("abc", state=State.STARTING, shares_restore=True, revision=41)
+    scene.change("b", revision=0)  # an earlier release
+    assert scene.own("a") == Vote("a")
+    scene.change("ab", vote="a")
+    scene.change("c", revision=121)
+    for name in "ac":
+        assert "a has revision 41, b has not reported its revision, c has revision 121" in scene.own(name).reason
+
+
 def test_restored_seats_keep_their_ids_for_a_member_that_has_started_with_them():
     scene = Scene(voters="")
     scene.change("ab", state=State.STARTING, shares_restore=True)
