@@ -199,8 +199,9 @@ class SimMember:
     def live_on(self) -> None:
         """Cancel pending crashes and disk errors."""
         self._fuse.put_out()
+        # A sync that has failed already still ends the process, which may be suspended until later.
+        self.crashes_expected &= self.running and self.fs.next_sync_error is None
         self.fs.next_sync_error = None
-        self.crashes_expected = False
 
     def start(self) -> bool:
         """Start the process; return False if it crashed or cannot start yet."""
