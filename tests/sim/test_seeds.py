@@ -29,13 +29,13 @@ PLANTED_SEEDS_MAX = 50
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 2,
+    "cache-is-durable": 10,
     "checkpoint-before-commit": 10,
-    "entries-behind-snapshot": 6,
-    "hang-at-second-snapshot": 4,
-    "header-of-the-newest": 2,
+    "entries-behind-snapshot": 4,
+    "hang-at-second-snapshot": 6,
+    "header-of-the-newest": 3,
     "keep-received-snapshots": 6,
-    "live-keys-last": 21,
+    "live-keys-last": 4,
     "read-without-quorum": 3,
     "revive-deleted-keys": 5,
 }
