@@ -35,13 +35,10 @@ class Unfinished:
 
     def __init__(self, folder: Path, kind: str = WORK, *, tidies: bool = True) -> None:
         """With *tidies*, first remove abandoned work, which lists the folder. Raises OSError."""
-        prefix = f".actcd-{kind}-{zlib.crc32(os.fsencode(socket.gethostname())):08x}-"
-        with suppress(OSError):  # a folder may be writable, but not readable
-            for path in work_in(folder, kind) if tidies else ():
-                if path.name.startswith(prefix) or _is_old(path):
-                    remove_if_abandoned(path)
+        if tidies:
+            tidy(folder, kind)
         while True:
-            self.path = folder / f"{prefix}{os.urandom(8).hex()}{PART}"
+            self.path = folder / f"{_prefix(kind)}{os.urandom(8).hex()}{PART}"
             try:
                 self._descriptor = os.open(_lock_of(self.path), os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
             except OSError as error:
@@ -73,6 +70,14 @@ def unfinished_folder(parent: Path) -> Iterator[Path]:
         yield folder
 
 
+def tidy(folder: Path, kind: str = WORK) -> None:
+    """Remove the abandoned work of a *kind*, as far as possible."""
+    with suppress(OSError):  # a folder may be writable, but not readable
+        for path in work_in(folder, kind):
+            if path.name.startswith(_prefix(kind)) or _is_old(path):
+                remove_if_abandoned(path)
+
+
 def is_unfinished_name(name: str) -> bool:
     return _NAME.fullmatch(name) is not None
 
@@ -98,6 +103,10 @@ def remove_if_abandoned(path: Path) -> bool:
         return is_abandoned
     finally:
         os.close(descriptor)
+
+
+def _prefix(kind: str) -> str:
+    return f".actcd-{kind}-{zlib.crc32(os.fsencode(socket.gethostname())):08x}-"
 
 
 def _lock_of(path: Path) -> Path:

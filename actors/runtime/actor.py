@@ -183,6 +183,10 @@ class NodeActor(pykka.ThreadingActor, Generic[M]):
     def _create_actor_inbox(self) -> Mailbox:  # type: ignore[override]  # static in Pykka, which calls it on self
         return self._dispatcher.make_mailbox(self)
 
+    def _handle_failure(self, *_exception: object) -> None:
+        """End the thread without Pykka's own log of the stack. The fatal hook has reported the exception."""
+        mark_stopped(self)
+
     def _start_actor_loop(self) -> None:
         self._dispatcher.start(self)
 

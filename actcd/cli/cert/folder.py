@@ -14,7 +14,7 @@ from actcd.files.filesystem import exists
 from actcd.files.owners import as_owner, make_folder, model_for
 from actcd.files.replace import put_in_place, rename_to_new, replacing
 from actcd.files.streams import read_file
-from actcd.files.unfinished import PART, Unfinished
+from actcd.files.unfinished import PART, Unfinished, tidy
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -49,6 +49,8 @@ class Folder:
         is_new = not any(map(os.path.lexists, (certificate, key, *path.glob("*/member.pem"))))
         if is_new and renews:
             raise NotUsable(f"{path} has no CA. To renew, give the folder of the cluster's CA with --dir")
+        for folder in (path, *path.glob("*/")):  # a repetition may have nothing to write there
+            tidy(folder)
         pending = path / f"ca.pem{PART}"  # written before the key, which alone would block the next run
         if is_new:
             private = new_key()

@@ -32,6 +32,7 @@ from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import ASIDE, DIRECTORY_MODE, FILE_MODE, RECOVERED, RECOVERING
 from actcd.files.bad_blocks import copy_readable, is_bad_block
 from actcd.files.datasync import sync_path
+from actcd.files.errors import naming
 from actcd.files.filesystem import exists, files_in, free_bytes
 from actcd.files.owners import as_owner, nearest_existing
 from actcd.files.replace import replacing
@@ -175,7 +176,8 @@ class SeatFolder:
         """Provide the place for a new data directory, in a temporary folder. Raises Busy. Needs no other lock."""
         with self._open("staging") as file:
             try:
-                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                with naming(self.member / "staging"):
+                    fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 raise Busy(f"another recovery or restore is under way in {self.path}") from None
             work = self.path / RECOVERING
@@ -213,7 +215,8 @@ class SeatFolder:
         if not os.access(self.member / "hold", os.W_OK):  # an earlier release may have left one of root's
             (self.member / "hold").unlink(missing_ok=True)
         with self._open("lock"), self._open("hold") as file:
-            fcntl.flock(file, fcntl.LOCK_EX)
+            with naming(self.member / "hold"):
+                fcntl.flock(file, fcntl.LOCK_EX)
             yield
 
     def _open(self, name: str) -> BinaryIO:

@@ -20,6 +20,7 @@ from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.continuity import how_to_rescue
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
 from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.restored_revision import restored_revision
 from actcd.daemon.bootstrap.storage import Renamed
 from actcd.daemon.preflight import resource_faults, seat_fault
 from actcd.daemon.process.actor_system import ThreadActorSystem
@@ -227,6 +228,7 @@ class SeatProcess:
         restored = provisional_cluster(folder) if state is State.STARTING else None
         return own._replace(
             shares_restore=restored is not None and restored.member_count > 1,
+            revision=restored_revision(str(folder.path)) if restored else 0,
             cluster_id=folder.id(Ids.CLUSTER),
             former_cluster_id=folder.id(Ids.FORMER),
             replaced=folder.ids(Ids.REPLACED),

@@ -9,7 +9,9 @@ from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.cluster import FOUND_TIMEOUT_S, TIMING
 from tests.e2e.harness import Server, actcd, initial_cluster, running, wait_for
+from tests.e2e.recovery.backups import restore_by_hand
 from tests.e2e.recovery.snapshots import run_actcd, saved
+from tests.e2e.seats import Seats
 
 pytestmark = pytest.mark.e2e
 
@@ -98,3 +100,20 @@ def test_a_restored_member_that_meets_two_empty_ones_is_not_blamed(members, back
         wait_for(lambda log=member.log_path: "members-unequal" in log.read_text(), FOUND_TIMEOUT_S, "it is noticed")
     wait_for(lambda: alarms(empty[0]), FOUND_TIMEOUT_S, "the alarm is active")
     assert alarms(empty[0]) == [(0, AlarmType.CORRUPT)]
+
+
+@pytest.mark.extended
+def test_seats_with_their_own_backups_wait_for_a_restore_of_one_file(tmp_path, backups):
+    with closing(Seats(tmp_path)) as seats:
+        cluster = [seats[name] for name in "abc"]
+        for seat, path in zip(cluster, backups.values(), strict=True):
+            restore_by_hand(seat, path, cluster)
+        seats.write_list("abc")
+        seats.launch("abc")
+        for seat in cluster:
+            seat.wait_for_log("a has revision 2, b has revision 3, c has revision 4")
+            assert not (seat.data_dir / "aside").exists()
+        done = seats["b"].command("restore", str(backups[4]), "--yes")
+        assert done.returncode == 0, done.stderr
+        seats.complete()
+        assert "key4" in seats.values("a")

@@ -1,0 +1,1 @@
+"""The sweep of disk faults; see __main__.py."""

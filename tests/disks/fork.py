@@ -1,0 +1,41 @@
+"""The start of the sweep's processes. Sizes and pauses are reduced, so that rare work happens at once."""
+
+import ctypes
+import tempfile
+from functools import partial
+from pathlib import Path
+
+import actcd.daemon.process.run  # first, for the compiled modules
+
+# isort: split
+import actcd.cli.archive
+import actcd.cli.cert.folder
+import actcd.cli.client.program
+import actcd.cli.commands.main
+import actcd.cli.tools.programs
+import actcd.daemon.seats.process  # noqa: F401 - the forks need not import these
+from actcd.archive.timelines import upkeep
+from actcd.archive.writing.jobs import maintain
+from actcd.cli.cluster import asking
+from actcd.daemon import server
+from actcd.files import filesystem
+from actcd.storage import bookkeeping
+from actcd.wal.segment import SEGMENT_SIZE_BYTES
+from tests.e2e import forked
+
+SEGMENT_BYTES = 256 << 10
+
+
+def run(arguments, environment, log, errors):
+    preallocate, merges, begin = filesystem.preallocate, upkeep.merges, bookkeeping.Bookkeeping.begin_attempt
+    server.BootstrapEnv = partial(server.BootstrapEnv, segment_size_bytes=SEGMENT_BYTES)
+    filesystem.preallocate = lambda file, size: preallocate(file, SEGMENT_BYTES if size == SEGMENT_SIZE_BYTES else size)
+    maintain.ROUND_S, asking.ROUNDS_APART_S, bookkeeping.SYNC_S_MAX = 0.25, 0.05, 60.0
+    upkeep.merges = lambda timeline, now_ms: merges(timeline, now_ms + 3 * upkeep.MINUTE_MS)
+    renewal = Path(environment["SWEEP_RENEWAL"])
+    bookkeeping.Bookkeeping.fullness = lambda _: float(renewal.exists())
+    bookkeeping.Bookkeeping.begin_attempt = lambda self: (begin(self), renewal.unlink(missing_ok=True))[0]
+    tempfile.tempdir = environment["TMPDIR"]
+    if environment["SWEEP_DISK"]:
+        ctypes.CDLL(None).watch_disk(environment["SWEEP_DISK"].encode(), environment["SWEEP_ADDRESS"].encode())
+    forked.run(arguments, environment, log, errors)
