@@ -6,7 +6,9 @@ has a first and a last row, and a scan that ends without reaching a row beyond i
 
 from __future__ import annotations
 
+from functools import partial
 from itertools import chain, takewhile
+from operator import gt
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from actcd.storage import plyvel
@@ -34,7 +36,7 @@ def keys_between(database: plyvel.DB, start: bytes, stop: bytes) -> Iterator[byt
 
 
 def _below(bound: Any, items: Iterator[Any]) -> Iterator[Any]:
-    return takewhile(bound.__gt__, chain(items, iter(ended_early, None)))
+    return takewhile(partial(gt, bound), chain(items, iter(ended_early, None)))
 
 
 def rows_backwards(database: plyvel.DB, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
