@@ -199,6 +199,10 @@ sim-archive: $(VENV)/dev.stamp ## archives of wiped, restored and copied stores,
 sim-proxy: $(VENV)/dev.stamp ## the gRPC proxy's watches, with slow clients, failing members and expiring tokens
 	$(call simulate,proxy)
 
+# Takes about 45 minutes. SCENARIOS='restart cert' selects some; python -m tests.disks --help lists them.
+test-disks: compiled ## file system calls fail or kill their process, and files are damaged, one at a time
+	$(BIN)/python -m tests.disks $(SCENARIOS) $(if $(ONLY),--only '$(ONLY)')
+
 # Disks fill up only if it may mount a tmpfs. PROGRAMS=actcd,actcd,etcd-3.7 mixes the cluster, after "make reference".
 # THROUGH=grpc-proxy or THROUGH=gateway puts a proxy before it.
 nemesis: compiled ## clusters of processes under kills, pauses, partitions and full disks, for MINUTES

@@ -83,6 +83,7 @@ nav:
           - recovery.md
           - failures.md
           - full-disks.md
+          - failing-disks.md
       - Back up and move:
           - archive.md
           - archive-buckets.md

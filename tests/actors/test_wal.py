@@ -391,6 +391,16 @@ def test_a_sync_that_ended_after_the_stop_is_complete(with_kernel: Disk) -> None
     log.close()
 
 
+def test_a_stop_does_not_repeat_a_failed_sync_that_waits_in_the_mailbox(with_kernel, monkeypatch):
+    with_kernel.append(1)
+    with_kernel.dispatcher.run()
+    with monkeypatch.context() as patches:
+        patches.setattr(with_kernel.wal.actor_ref, "tell", lambda _: None)
+        patches.setattr(WriteAheadLog, "sync", lambda _: pytest.fail("the sync was repeated"))
+        with_kernel.kernel.work(OSError(errno.ENOSPC, "full"))
+        with_kernel.wal.teardown()
+
+
 def test_a_stalled_sync_and_its_end_are_reported_once(disk: Disk) -> None:
     """A leader with a stalled disk must not keep its leadership by heartbeats (etcd issue 15247)."""
     disk.descriptors.append(DESCRIPTOR)

@@ -186,7 +186,7 @@ class DamageLeader(Damage):
     def expect_repair(self):
         self.member.launch()
         for each in self.members:
-            assert until(lambda each=each: each.has_ended or self.read_all(each)), f"HANG: {each.process.error}"
+            assert until(lambda each=each: each.has_ended or self.read_all(each)), f"HANG: {each.process.output[-600:]}"
             assert not each.has_ended, f"STUCK: {each.process.error}"
         for aside in self.member.data_dir.glob("aside/*"):
             assert any(aside.rglob("*.records")), "LOST: the damaged data was not kept"

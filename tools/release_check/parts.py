@@ -69,6 +69,7 @@ PARTS: Final = (
     Part("grpcio", "test-grpcio", 2),
     Part("reference", "test-reference", 2, needs=ETCD),
     Part("extended", "test-extended", 2),
+    Part("disks", "test-disks", 2),
     Part("programs", "test-programs", 2, needs=ETCD + KUBERNETES),
     Part("archive", "test-archive", 2, needs=ETCD),
     Part("neighbours", "test-neighbours", 2, needs=ETCD),

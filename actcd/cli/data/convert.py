@@ -111,7 +111,7 @@ def to_actcd(
             store = Store.open(backend)
             if not force:
                 _refuse_newer(store)
-            converted = _converted(store, log)
+            converted = _converted(store, log, data_dir)
             _settle_members(store, log)
             return converted._replace(kept_version=keep_level(store))
 
@@ -155,7 +155,7 @@ def to_etcd(store: Store, data_dir: Path, wal_dir: Path, output: Path | None) ->
     """
 
     def fill(path: Path, wal: Path, snap: Path, log: MemberLog) -> Converted:
-        converted = _converted(store, log)
+        converted = _converted(store, log, data_dir)
         _cover_higher_version(store, log, wal, snap)
         export(store.view(), path)
         return converted
@@ -353,14 +353,14 @@ def _repair_log(wal_dir: Path, snap_dir: Path) -> None:
     recover(wal_dir, DISK, Snapshotter(snap_dir, DISK, 0)).log.close()
 
 
-def _converted(store: Store, log: MemberLog) -> Converted:
+def _converted(store: Store, log: MemberLog, data_dir: Path) -> Converted:
     """Return the description of *store*, if it matches the *log*."""
     last = log.entries[-1].index if log.entries else log.first_index
     if not log.first_index <= store.applied_index <= last:
         raise NotConvertible(
-            f"the store has applied entries up to {store.applied_index}, but the log holds {log.first_index + 1} to "
-            f"{last}: they do not match, or a received snapshot is not installed yet; start the server once and stop "
-            "it, then try again"
+            f"in {data_dir}, the store has applied entries up to {store.applied_index}, but the log holds "
+            f"{log.first_index + 1} to {last}: they do not match, or a received snapshot is not installed yet; start "
+            "the server once and stop it, then try again"
         )
     version = (store.bucket_get(Bucket.CLUSTER, _CLUSTER_VERSION) or b"").decode(errors="replace")
     return Converted(log.metadata, store.revision, store.applied_index, last, version)

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from shlex import join
 from typing import TYPE_CHECKING
 
-from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM, CURRENT, after
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.types import Index, Term
 from actcd.daemon.bootstrap.errors import InconsistentData
@@ -33,6 +33,7 @@ def check_continuity(
     """Return the entries up to the log's *snapshot* that the store has lost; usually none. Raises InconsistentData."""
     store, snap = data_dir / "member" / "db", data_dir / "member" / "snap"
     applied = Index(int.from_bytes(backend.get(APPLIED_INDEX) or b""))
+    term = Term(int.from_bytes(backend.get(APPLIED_TERM) or b""))
     first = snapshot.metadata.index if snapshot else 0
     last = replay.entries[-1].index if replay.entries else first
     if applied < first and fs.exists(snapshot_path(snap, first)):
@@ -42,10 +43,15 @@ def check_continuity(
             f"the store {store} is incomplete: the process ended while it installed a snapshot, which is no longer in "
             f"{snap}. Restore the data directory, or remove the member from the cluster and add it again"
         )
+    is_restored = term == BOOTSTRAP_TERM and any(backend.scan_keys(CURRENT, after(CURRENT)))  # keys before any leader
+    if is_restored and replay.hard_state.term > term and not _follows_restore(wal_dir, fs):
+        raise InconsistentData(
+            f"the store {store} was restored, but the write-ahead log {wal_dir} is that of other data. Move both "
+            "aside, and restore again, with --wal-dir if this member has that setting"
+        )
     if applied or not _follows_restore(wal_dir, fs):
         if first <= applied <= last:
             return []
-        term = Term(int.from_bytes(backend.get(APPLIED_TERM) or b""))
         if snapshot and applied < first and (lost := entries_before(snapshot, (applied, term), wal_dir, fs)):
             return lost
     raise InconsistentData(

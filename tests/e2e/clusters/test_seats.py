@@ -20,6 +20,7 @@ from tests.e2e.forked import run_command
 from tests.e2e.harness import Server, actcd, real_etcd, reserve_port, wait_for
 from tests.e2e.seats import PATIENCE_S, Seats
 from tests.support.pki import Authority
+from tests.support.samples import sampled
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
 
@@ -170,8 +171,7 @@ def flip_record(data):
         path.write_bytes(path.read_bytes().replace(b"value 0003", b"VALUE 0003"))
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("damage", [lose_log, flip_log, lose_current, flip_record])
+@pytest.mark.parametrize("damage", sampled([lose_log, flip_log, lose_current, flip_record], lose_log))
 def test_a_damaged_member_is_rebuilt_once_a_day(seats, damage):
     """13, 31 and 32."""
     before = seats.found("abc")

@@ -3,24 +3,30 @@
 from __future__ import annotations
 
 import json
+import os
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
 import pytest
 
 from actcd.cli.commands.arguments import RunTool, parse
+from actcd.cli.data.new_directory import NewDirectory
 from actcd.cli.tools import programs
 from actcd.cli.tools.programs import EXIT_BAD_ARGUMENTS, EXIT_FAILED
 from actcd.cli.tools.snapshot import SNAPSHOT, format_status
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
+from actcd.core.raft.messages import HardState
 from actcd.core.sizes import human_size
+from actcd.daemon.bootstrap.datadir import RESTORE_WORK
 from actcd.files.filesystem import PosixFileSystem
+from actcd.files.unfinished import Unfinished
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.status import Status, read_status
 from actcd.storage.leveldb import open_leveldb
-from actcd.wal.log import valid_snapshots
+from actcd.wal.codec import Metadata
+from actcd.wal.log import WriteAheadLog, valid_snapshots
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -246,3 +252,24 @@ def test_missing_files_are_named(tmp_path: Path, capsys: pytest.CaptureFixture[s
     """A misspelt name is the most common mistake."""
     assert run(["status", str(tmp_path / "none")]) == EXIT_FAILED
     assert capsys.readouterr().err == f"Error: {tmp_path / 'none'}: No such file or directory\n"
+
+
+def test_a_running_restore_is_not_disturbed_by_a_second_one(snapshot, tmp_path, capsys):
+    data = tmp_path / "data"
+    with NewDirectory(data, data / "member/wal", None).building() as work:
+        (work / "db").mkdir()
+        assert run(["restore", str(snapshot), f"--data-dir={data}"]) == EXIT_FAILED
+    assert "another restore" in capsys.readouterr().err
+    assert sorted(path.name for path in data.rglob("*")) == ["db", "member", "snap", "wal"]
+
+
+@pytest.mark.parametrize("term", [1, 2])
+def test_a_repeated_restore_removes_no_log_that_a_member_has_used(snapshot, tmp_path, term):
+    data, wal = tmp_path / "data", tmp_path / "wal"
+    data.mkdir()
+    os.close(Unfinished(data, RESTORE_WORK)._descriptor)  # killed
+    WriteAheadLog.create(wal, PosixFileSystem(), Metadata(1, 1), hard_state=HardState(term, 1, 0)).close()
+    assert run(["restore", str(snapshot), f"--data-dir={data}", f"--wal-dir={wal}"]) == (
+        0 if term == 1 else EXIT_FAILED
+    )
+    assert any(wal.glob("*.wal"))

@@ -1,6 +1,9 @@
 """Damaged files of the store: every read reports the damage, and none returns less than there is."""
 
 import os
+import shutil
+from contextlib import closing
+from functools import partial
 
 import pytest
 
@@ -8,7 +11,9 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.watch.history import History
 from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.leveldb_errors import store_errors
 from actcd.storage.schema import DamagedRecord, StorageError
+from tests.support.linux import needs_linux
 
 KEYS_COUNT = 3000
 
@@ -87,3 +92,57 @@ def test_a_damaged_index_is_derived_again(filled):
     damage(index)
     open_leveldb(filled).close()
     assert index.read_bytes() == intact
+
+
+@pytest.mark.parametrize("pattern", ["*.ldb", "records/*.index"])
+@pytest.mark.parametrize("pinned", [False, True])
+def test_a_block_that_changes_in_an_open_store_changes_no_result(filled, monkeypatch, pattern, pinned):
+    """A write has the effect of a page that the kernel reads again. A table's last row may be lost, too."""
+    monkeypatch.setattr("actcd.storage.leveldb_opening.BLOCK_CACHE_SIZE_BYTES", 1)
+    with closing(open_leveldb(filled)) as backend:
+        path = max(filled.glob(pattern), key=lambda each: each.stat().st_size)
+
+        def read(start, *, reverse):
+            with store_errors(filled):
+                reader = backend.snapshot() if pinned else backend
+                return list(reader.scan_keys(start, b"s" if start == b"r" else b"l", reverse=reverse))
+
+        reads = [
+            partial(read, start, reverse=reverse) for start, reverse in ((b"1", False), (b"1", True), (b"r", False))
+        ]
+        expected, intact, errors = [each() for each in reads], path.read_bytes(), set()
+        with path.open("r+b", buffering=0) as file:
+            for at in (0, *range(len(intact) - 12 * 1024, len(intact), 1024)):
+                os.pwrite(file.fileno(), bytes(1024), at)
+                for each, right in zip(reads, expected, strict=True):
+                    try:
+                        assert each() == right, at
+                    except StorageError as error:
+                        errors.add(f"{path.name} does not match its checksums" in str(error))
+                os.pwrite(file.fileno(), intact, 0)
+    assert errors == ({True} if pattern == "*.ldb" else set())
+
+
+def test_a_log_that_is_deleted_under_an_open_store_loses_no_synced_row(tmp_path):
+    with closing(open_leveldb(tmp_path / "db")) as backend:
+        backend.write([(b"c1", b"1")])
+        next(tmp_path.glob("db/*.log")).unlink()
+        backend.sync()
+        shutil.copytree(tmp_path / "db", tmp_path / "killed")
+    with closing(open_leveldb(tmp_path / "killed")) as backend:
+        assert backend.get(b"c1") == b"1"
+
+
+@needs_linux
+def test_nothing_is_written_into_a_folder_that_has_replaced_that_of_the_store(filled):
+    with closing(open_leveldb(filled)) as backend:
+        backend.write([(b"c1", b"1")])
+        old = filled.rename(filled.with_name("old"))
+        filled.mkdir()
+        backend._source.compact_range(start=b"0", stop=b"z")  # as LevelDB does by itself
+        for work in (backend.compact, backend.collect_garbage, backend.purge_obsolete_files, lambda: backend.write([])):
+            with pytest.raises(OSError, match="was moved or replaced"):
+                work()
+    assert list(filled.iterdir()) == []
+    with closing(open_leveldb(old)) as backend:
+        assert backend.get(b"c1") == b"1"

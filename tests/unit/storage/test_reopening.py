@@ -1,17 +1,19 @@
 """LevelDB is opened again after a failed write, and the open snapshots keep their contents."""
 
 import errno
+import os
 import random
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
 
-from actcd.core.mvcc.key_encoding import record_key
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, record_key
 from actcd.files.filesystem import DISK
 from actcd.storage import leveldb_opening, plyvel
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.row_file import RowFile
+from actcd.storage.schema import StorageError
 
 
 @pytest.fixture
@@ -153,3 +155,17 @@ def test_a_merge_on_a_nearly_full_disk_excludes_writes_and_reports_its_failure(b
     with pytest.raises(OSError, match="No space"):
         backend.compact()
     assert (could_write, backend.has_failed) == ([False], True)
+
+
+@pytest.mark.parametrize("lost", [(APPLIED_INDEX, b"2"), (record_key(2, 0), b"record")], ids=["entry", "records"])
+def test_a_reopening_that_has_lost_a_batch_ends_all_writes(backend, tmp_path, lost):
+    backend.write([(APPLIED_INDEX, b"1")])
+    (log,) = tmp_path.glob("db/*.log")
+    size = log.stat().st_size
+    backend.write([lost])
+    os.truncate(log, size)
+    backend.has_failed = True
+    with pytest.raises(StorageError, match="the disk has lost writes"):
+        backend.reopen()
+    with pytest.raises(OSError, match="No space"):
+        backend.batch().write()

@@ -12,7 +12,7 @@ from actcd.core.types import Index, MemberId, Term
 from actcd.wal.codec import Metadata
 from actcd.wal.errors import WalFailed
 from actcd.wal.log import WriteAheadLog
-from actcd.wal.recovery import Recovered, recover
+from actcd.wal.recovery import Recovered, entries_before, recover
 from actcd.wal.snapshots import Snapshotter
 from tests.support.memory_filesystem import MemoryFileSystem
 
@@ -92,3 +92,21 @@ def test_the_names_of_segments_are_durable_too(fs: MemoryFileSystem, changes: in
 def fs() -> MemoryFileSystem:
     """An empty disk."""
     return MemoryFileSystem()
+
+
+def test_entries_before_a_snapshot_are_found_only_if_they_continue_the_store(fs):
+    """The leader's snapshot at 4 has replaced other entries, which are still in the log."""
+    received, own = (Snapshot(SnapshotMetadata(ConfState((MemberId(1),)), Index(at), Term(3))) for at in (4, 18))
+    log = new_log(fs)
+    log.append([entry(index, term=2) for index in range(1, 6)], state(2, term=2))
+    log.append([], state(4, term=3), received)
+    for index in range(5, 21):
+        log.append([entry(index, term=3)], state(index, term=3))
+        log.sync()
+    log.append([], None, own)
+    for start in (4, 9, 17):
+        assert entries_before(own, (start, 3), WAL, fs) == [entry(index, term=3) for index in range(start + 1, 19)]
+    for start in ((0, 0), (2, 2), (9, 2)):
+        assert entries_before(own, start, WAL, fs) is None
+    fs.remove(WAL / fs.list(WAL)[0])
+    assert entries_before(own, (4, 3), WAL, fs) is None

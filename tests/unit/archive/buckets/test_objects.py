@@ -1,10 +1,14 @@
 """Objects of an archive behave alike in a folder and in a bucket."""
 
+import os
+
 import pytest
 from obstore.store import MemoryStore
 
 from actcd.archive.buckets.objects import Bucket, Folder, open_objects
 from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists, ObjectsError
+from actcd.archive.format.catalog import BASE, Entry
+from actcd.archive.writing.snapshots import SegmentFile
 from actcd.files.checksums import ScratchFile
 
 
@@ -63,3 +67,15 @@ def test_a_folder_that_cannot_be_written_is_an_error(tmp_path):
 def test_other_places_are_rejected(url):
     with pytest.raises(ArchiveError, match=r"is no place for an archive|cannot be used"):
         open_objects(url)
+
+
+@pytest.mark.parametrize("size", [50_000, 11 << 20], ids=["at-once", "in-parts"])
+def test_a_base_whose_temporary_file_is_damaged_is_not_uploaded(objects, tmp_path, size):
+    made = SegmentFile(Entry(1, 2, 0, 1, BASE), None, ScratchFile(tmp_path))
+    made.file.append(b"x" * size)
+    objects.put("intact", made.file)
+    assert objects.get("intact") == b"x" * size
+    os.pwrite(made.file._temporary.fileno(), b"y", made.file.append(b"x"))
+    with pytest.raises(OSError, match="other bytes"):
+        made.upload(objects)
+    assert (objects.list(), made.file.closed) == ([("intact", size)], True)
