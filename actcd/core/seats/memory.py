@@ -34,6 +34,8 @@ class Memory:
         """The round before the latest."""
         self.hashes: Mapping[MemberId, int] | None = None
         """Hashes of the members at one revision, if they were compared recently, and the members are the same."""
+        self._are_hashes_complete = False
+        """Whether all members that were healthy at that comparison have answered."""
         self._copies: Collection[MemberId] = ()
         """The members among them whose hashes do not count (core/alarms/copy_mark.py)."""
         self.members: tuple[Member, ...] = ()
@@ -55,11 +57,13 @@ class Memory:
         if self.earlier is None or self.earlier.listed != survey.listed or not is_agreed:
             self._agreed_since_s = now_s
         leadership = (own.log.term, [(member.id, member.is_learner) for member in own.members])
-        if leadership != self._leadership or now_s >= self._hashes_until_s:
+        fit = survey.healthy(own, self.earlier)
+        has_newcomer = self._are_hashes_complete and any(member.id not in (self.hashes or ()) for member in fit)
+        if leadership != self._leadership or has_newcomer or now_s >= self._hashes_until_s:
             self._leadership, self.hashes = leadership, None
         learners = [member.id for member in own.members if member.is_learner]
         self._heard_s = {it: now_s if it in running else self._heard_s.get(it, now_s) for it in learners}
-        healthy = [member.id for member in survey.healthy(own, self.earlier) if member.is_learner]
+        healthy = [member.id for member in fit if member.is_learner]
         self._healthy_since = {it: self._healthy_since.get(it, (now_s, own.log.commit)) for it in healthy}
         self._steady = {
             learner
@@ -71,7 +75,7 @@ class Memory:
         self, hashes: Mapping[MemberId, int], now_s: float, *, is_complete: bool, copies: Collection[MemberId] = ()
     ) -> None:
         """Take note of a comparison. An incomplete one is repeated after as long as it has taken, and a second."""
-        self.hashes, self._copies = hashes, copies
+        self.hashes, self._copies, self._are_hashes_complete = hashes, copies, is_complete
         self._hashes_until_s = now_s + (HASHES_S if is_complete else now_s - self._now_s + 1.0)
 
     @property
