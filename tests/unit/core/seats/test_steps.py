@@ -448,3 +448,13 @@ def test_a_restore_waits_for_its_own_seat_and_not_for_the_old_majority():
     scene.answers["a"] = SILENT
     waiting = restore_waits_for("a", 5, scene.survey, status(scene.survey, None))
     assert waiting == "a leader of the restored cluster: a does not report (connection refused)"
+
+
+def test_a_comparison_of_hashes_ends_when_a_member_that_was_left_out_becomes_healthy():
+    scene = Scene()
+    for hashes, is_kept in (({"a": 1, "b": 1, "c": 1}, True), ({"a": 1, "b": 1}, False)):
+        scene.lead()
+        scene.lead()
+        scene.hashes(**hashes)
+        scene.lead()
+        assert (scene.memory.hashes is not None) == is_kept
