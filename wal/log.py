@@ -121,6 +121,7 @@ class WriteAheadLog:
         self._metadata = metadata
         self._segments = segments
         self._tail = segments[-1]
+        self._is_name_durable = True
         self._saved = self._durable = saved
         self._segment_size_bytes = segment_size_bytes
         self._cut_at = segment_size_bytes
@@ -375,6 +376,8 @@ class WriteAheadLog:
 
     def _write(self, frames: bytes, crc: int) -> None:
         try:
+            if not self._is_name_durable:
+                self._sync_name()
             self._tail.write(frames, crc)
         except WalFailed as error:
             self._failure = error
@@ -388,19 +391,24 @@ class WriteAheadLog:
         try:
             _write_head(segment, self._metadata, self._saved.hard_state)
             segment.sync()
+            self._tail.trim()
+            self._spare.use_as(name)
         except DiskFull:
             self._spare.discard()
             raise
-        self._tail.trim()
-        try:
-            self._fs.rename(self._spare.path, self._folder / str(name))
-            self._fs.fsync_folder(self._folder)
-        except OSError as error:
-            raise WalFailed(str(name), str(error)) from error
-        self._spare.used()
         self._segments.append(segment)
         self._tail = segment
         self._cut_at, self._spare_is_ordered = self._segment_size_bytes, False
+        self._is_name_durable = False
+        with suppress(DiskFull):  # the next write needs the name, and reports this
+            self._sync_name()
+
+    def _sync_name(self) -> None:
+        try:
+            self._fs.fsync_folder(self._folder)
+        except OSError as error:
+            raise failure(str(self._tail.name), error) from error
+        self._is_name_durable = True
 
 
 def _read_segments(

@@ -119,12 +119,12 @@ class Segment:
         self._durable = self.end
 
     def trim(self) -> None:
-        """Free the preallocated space after the end, and sync. For a segment that is complete."""
+        """Free the preallocated space after the end, and sync. For a segment whose writes are all durable."""
         try:
             self._file.truncate(self.end.offset)
             self._file.fdatasync()
         except OSError as error:
-            raise WalFailed(str(self.name), str(error)) from error
+            raise failure(str(self.name), error) from error
 
     def close(self) -> None:
         """Close the file and release its lock."""
@@ -209,9 +209,13 @@ class FilePipeline:
             if not self._is_closed:
                 self.prepare()
 
-    def used(self) -> None:
-        """Report that the file has become a segment."""
+    def use_as(self, name: SegmentName) -> None:
+        """Rename the file to a segment, not yet durably. Raises DiskFull or WalFailed."""
         with self._changing:
+            try:
+                self._fs.rename(self.path, self._folder / str(name))
+            except OSError as error:
+                raise failure(str(name), error) from error
             self._file = None
             self._count += 1
 

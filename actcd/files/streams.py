@@ -1,4 +1,4 @@
-"""Buffered files whose errors name them. The functions raise OSError."""
+"""Reading, writing and removing files, with errors that name them. The functions raise OSError."""
 
 from __future__ import annotations
 
@@ -58,6 +58,16 @@ def new_file(path: Path) -> Iterator[BinaryIO]:
     with create_file(path) as file:
         yield file
         close_durably(file)
+
+
+def remove_tree(folder: Path) -> None:
+    """Like shutil.rmtree(), whose errors name only the last part of a path before Python 3.13."""
+    try:
+        shutil.rmtree(folder)
+    except OSError as error:
+        if error.errno is not None:
+            error.filename = str(folder)
+        raise
 
 
 def copy_file(source: Path, target: Path) -> None:

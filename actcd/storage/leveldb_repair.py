@@ -165,7 +165,8 @@ def _table_fault(directory: Path, files: LiveFiles) -> StorageError | None:
 def damaged(path: Path, fault: str) -> StorageError:
     return DamagedStore(
         f"the store in {path.parent} is damaged: {path.name} {fault}. Put the file back, remove this member from the "
-        "cluster and add it again, or restore a snapshot"
+        "cluster and add it again, or restore a snapshot. If this is the only copy, keep it: `actcd snapshot save "
+        "--data-dir` may still be able to read all keys"
     )
 
 

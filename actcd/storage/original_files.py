@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import exists, files_in
-from actcd.files.streams import open_file, read_file
+from actcd.files.streams import open_file, read_file, remove_tree
 from actcd.storage.hard_links import FOLDER_NAME
 from actcd.storage.leveldb_repair import replace_file
 from actcd.storage.listing import TABLE_SUFFIX
@@ -70,7 +70,7 @@ class OriginalFiles:
     def _restore(self) -> None:
         directory = self._directory
         if not self._existed:
-            shutil.rmtree(directory)
+            remove_tree(directory)
             return
         for name in self._tables:
             if not (directory / name).exists():
@@ -80,7 +80,7 @@ class OriginalFiles:
                 replace_file(path, file)
         for name in sorted(self._contents, key=lambda name: name == _CURRENT):  # CURRENT switches to all others
             path, content = directory / name, self._contents[name]
-            if not path.exists() or path.read_bytes() != content:
+            if not path.exists() or read_file(path) != content:
                 replace_file(path, BytesIO(content))
         for name in self._names_now() - self._names:
             if (directory / name).is_dir():

@@ -24,7 +24,7 @@ from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.format.segment import Segment
 from actcd.files.owners import as_owner, make_folder, model_for
 from actcd.files.replace import replacing
-from actcd.files.unfinished import PART, Unfinished
+from actcd.files.unfinished import PART, Unfinished, tidy
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -341,11 +341,14 @@ class Folder(Objects):
             make_folder(target.parent, model, 0o777)
             with (
                 as_owner(model, target.parent) as folder,
-                Unfinished(folder, tidies=target.parent not in self._tidied) as part,
+                Unfinished(folder, tidies=False) as part,
                 replacing(folder / target.name, part=part, rename=rename) as file,
             ):
+                # The folders above may never get another file.
+                for each in {self._folder / parent for parent in Path(path).parents} - self._tidied:
+                    tidy(each)
+                    self._tidied.add(each)
                 shutil.copyfileobj(BytesIO(data) if isinstance(data, bytes) else _rewound(data), file, 1 << 20)
-            self._tidied.add(target.parent)
 
     @contextmanager
     def _errors(self, path: str = "") -> Iterator[None]:

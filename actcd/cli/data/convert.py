@@ -40,7 +40,7 @@ from actcd.files.datasync import sync_path
 from actcd.files.filesystem import DISK, PosixFileSystem, files_in
 from actcd.files.owners import make_folder
 from actcd.files.replace import put_in_place
-from actcd.files.streams import copy_file
+from actcd.files.streams import copy_file, remove_tree
 from actcd.files.unfinished import Unfinished, unfinished_folder
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
@@ -170,7 +170,7 @@ def to_etcd(store: Store, data_dir: Path, wal_dir: Path, output: Path | None) ->
     def take_over(part: Path) -> None:
         part.rename(member / "snap" / "db")
         sync_path(member / "snap")
-        shutil.rmtree(member / "db")
+        remove_tree(member / "db")
         (member / "reserve").unlink(missing_ok=True)
 
     return _convert_in_place(data_dir, wal_dir, lambda made, log: fill(made, wal_dir, member / "snap", log), take_over)

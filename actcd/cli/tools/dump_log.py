@@ -18,6 +18,7 @@ from actcd.cli.tools.output import Progress, put_line, table
 from actcd.cli.tools.requests import as_json, describe_request, kind_of, request_name
 from actcd.core.raft.messages import NO_NODE
 from actcd.files.filesystem import PosixFileSystem
+from actcd.files.streams import read_file
 from actcd.wal.codec import Metadata, decode_entry, decode_hard_state, decode_metadata, decode_snapshot_record
 from actcd.wal.errors import WalCorrupt
 from actcd.wal.record import CRC, ENTRY, METADATA, SNAPSHOT, STATE, RecordReader, TornRecord
@@ -65,7 +66,7 @@ def records(
     crc = None
     done_bytes = 0
     for name in names:
-        data = (folder / str(name)).read_bytes()
+        data = read_file(folder / str(name))
         reader = RecordReader(str(name), data, crc)
         try:
             while (record := reader.next()) is not None:

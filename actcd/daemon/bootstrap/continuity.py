@@ -72,7 +72,7 @@ def rescue_advice(data_dir: Path) -> str:
 
 def how_to_rescue(data_dir: Path) -> str:
     save = join(["actcd", "snapshot", "save", "rescued.db", "--data-dir", str(data_dir), "--without-log"])
-    return f"`{save}` saves its store, which you can restore with --bump-revision"
+    return f"`{save}` saves its store, for `actcd cluster restore` or `actcd snapshot restore --bump-revision`"
 
 
 @contextmanager

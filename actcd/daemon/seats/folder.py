@@ -36,7 +36,7 @@ from actcd.files.errors import naming
 from actcd.files.filesystem import exists, files_in, free_bytes
 from actcd.files.owners import as_owner, nearest_existing
 from actcd.files.replace import replacing
-from actcd.files.streams import read_file
+from actcd.files.streams import read_file, remove_tree
 from actcd.files.unfinished import unfinished_folder
 from actcd.wal.log import VOLUME_NAMES
 
@@ -206,7 +206,7 @@ class SeatFolder:
             sync_path(self.member)
             _write(cleared, "")
         _move_data(new, self)
-        shutil.rmtree(new.path)
+        remove_tree(new.path)
         return aside
 
     @contextmanager

@@ -796,6 +796,33 @@ def test_a_next_segment_that_cannot_be_written_is_dropped() -> None:
     assert len(reopened(fs).entries) == 40
 
 
+@pytest.mark.parametrize(
+    ("kind", "call"), [(MemoryFile, "truncate"), (MemoryFileSystem, "rename"), (MemoryFileSystem, "fsync_folder")]
+)
+@pytest.mark.parametrize("frees_space", [False, True])
+def test_each_step_to_the_next_segment_may_lack_space(monkeypatch, kind, call, frees_space):
+    fs = MemoryFileSystem()
+    log = new_log(fs)
+    fill(log, 1, 25)
+
+    def refuse(*_):
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(kind, call, refuse)
+        fill(log, 26, last := 26)
+        if call == "fsync_folder":  # a power loss could remove the segment with this entry
+            with pytest.raises(DiskFull):
+                fill(log, 27, 27)
+        else:
+            fill(log, 27, last := 30)
+    if frees_space:
+        fill(log, last + 1, last := 40)
+        assert len(segments(fs)) == 2
+    fs.crash()
+    assert reopened(fs).entries == [entry(index) for index in range(1, last + 1)]
+
+
 def test_no_space_for_a_new_log_is_reported() -> None:
     """A disk that is full from the start is not damaged."""
     fs = MemoryFileSystem(capacity_bytes=20)
