@@ -10,10 +10,13 @@ ENDS     a full disk ends a running member
 LITTER   temporary files outlast a repetition
 """
 
+import os
+import re
 import shutil
 import signal
 from base64 import b64decode, b64encode
 from copy import deepcopy
+from itertools import chain
 
 from tests.disks.lab import ROOT_USER, until
 
@@ -160,6 +163,7 @@ class Scenario:
             self._good_snapshots.add(known)
 
     def expect_no_litter(self):
-        patterns = ("**/*.part", "**/.*", "tmp/*", "*/recovering")
-        litter = [path for pattern in patterns for path in self.lab.root.glob(pattern)]
+        found = os.walk(self.lab.root)  # glob() fails if a running member moves a folder
+        paths = [f"{place}/{name}".removeprefix(str(self.lab.root)) for place, *it in found for name in chain(*it)]
+        litter = [path for path in paths if re.search(r"\.part$|/\.|^/tmp/|/recovering$", path)]
         assert not litter, f"LITTER: {litter[0]}"
