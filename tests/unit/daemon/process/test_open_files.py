@@ -29,10 +29,10 @@ def test_limit_of_connections(limit: int, listeners: int, expected: int, monkeyp
 
 @pytest.mark.parametrize(
     ("limit", "share", "expected"),
-    [(1024, 1.0, 903), (1024, 0.5, 963), (256, 1.0, 191), (10_000, 1.0, 8999), (resource.RLIM_INFINITY, 1.0, 0)],
+    [(1024, 1.0, 903), (1024, 0.5, 963), (256, 1.0, 204), (10_000, 1.0, 8999), (resource.RLIM_INFINITY, 1.0, 0)],
 )
 def test_highest_descriptor(limit, share, expected, monkeypatch) -> None:
-    """Clients leave a tenth of the descriptors, at least 120 and at most a quarter."""
+    """Clients leave a tenth of the descriptors, at least 120 and at most a fifth."""
     monkeypatch.setattr(resource, "getrlimit", lambda _: (limit, limit))
     assert descriptor_max(share) == expected
 
