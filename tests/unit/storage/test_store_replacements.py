@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from contextlib import closing
 from functools import partial
+from hashlib import sha256
 from random import Random
 from typing import TYPE_CHECKING, NamedTuple, cast
 
@@ -28,8 +29,7 @@ from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
 from actcd.core.raft.messages import HardState
 from actcd.core.steps import finish
 from actcd.core.types import MemberId, Term
-from actcd.daemon.bootstrap.datadir import take
-from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
 from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrappedServer, bootstrap_storage
 from actcd.daemon.wiring.storage import take_snapshot
 from actcd.files.filesystem import PosixFileSystem
@@ -234,8 +234,8 @@ def restore(member: Path, scratch: Path, *more: str) -> Case:
     urls = [f"--initial-cluster={CLUSTER}", f"--initial-advertise-peer-urls={URLS}"]
 
     def start(left: Path) -> Found:
-        if (left / "data/member/db").exists() and not any(left.glob("data/member/wal/*.wal")):
-            with pytest.raises(BootstrapError, match="a restore was interrupted"):
+        if any(left.glob("data/*")) and not (left / "data/member/db").exists():
+            with pytest.raises(DataDirectoryError, match="was interrupted"):
                 found(left / "data")
             return EMPTY
         return found(left / "data")
@@ -340,7 +340,8 @@ def test_a_received_snapshot_is_complete_or_absent_and_durable_once_it_is_kept(m
 
     moments = Moments(folder, look, monkeypatch)
     receive(folder, index, exported)
-    assert seen <= {(), (exported.read_bytes(),)}
+    whole = exported.read_bytes() + sha256(exported.read_bytes()).digest()
+    assert seen <= {(), (whole,)}
     seen.clear()
     moments.end()
-    assert seen == {(exported.read_bytes(),)}
+    assert seen == {(whole,)}
