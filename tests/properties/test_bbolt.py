@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
@@ -106,7 +107,8 @@ def test_one_meta_page_suffices(buckets: dict[bytes, dict[bytes, bytes]], garbag
 def test_the_trailer_is_not_part_of_the_database(tmp_path: Path) -> None:
     """A snapshot from the network ends with 32 bytes of checksum, which are not a page."""
     path = tmp_path / "db"
-    path.write_bytes(written({b"key": {b"k": b"v"}}) + bytes(TRAILER_SIZE_BYTES))
+    content = written({b"key": {b"k": b"v"}})
+    path.write_bytes(content + sha256(content).digest())
     with BoltFile(path) as file:
         assert file.trailer_size_bytes == TRAILER_SIZE_BYTES
         assert file.size_bytes == path.stat().st_size - TRAILER_SIZE_BYTES

@@ -428,7 +428,8 @@ def test_a_snapshot_without_space_is_logged_and_sent_less_often(tmp_path):
         learner = cluster.join(learner=True)
 
         def rejections():
-            lines = [line for line in learner.log_path.read_text().splitlines() if "snapshot-rejected" in line]
+            *complete, _ = learner.log_path.read_text().split("\n")
+            lines = [line for line in complete if "snapshot-rejected" in line]
             return [datetime.fromisoformat(json.loads(line)["ts"]) for line in lines]
 
         pause = timedelta(seconds=4)
