@@ -143,7 +143,7 @@ class Scenario:
             assert process.returncode > 0, f"CRASH: {process.error}"
             assert "Traceback" not in process.output, f"CRASH: {process.error}"
             causes = (str(self.lab.folder), ".wal ", "is not in the archive")  # a deleted segment has no name
-            assert any(each in process.error for each in causes), f"VAGUE: {process.error}"
+            assert any(each in f"{process.error} " for each in causes), f"VAGUE: {process.error}"
 
     def expect_data(self, member, history=None):
         history = history or self.history
@@ -163,7 +163,10 @@ class Scenario:
             self._good_snapshots.add(known)
 
     def expect_no_litter(self):
+        """A running member may be writing a file, so this waits."""
+        assert until(lambda: not self._litter()), f"LITTER: {self._litter()}"
+
+    def _litter(self):
         found = os.walk(self.lab.root)  # glob() fails if a running member moves a folder
         paths = [f"{place}/{name}".removeprefix(str(self.lab.root)) for place, *it in found for name in chain(*it)]
-        litter = [path for path in paths if re.search(r"\.part$|/\.|^/tmp/|/recovering$", path)]
-        assert not litter, f"LITTER: {litter[0]}"
+        return [path for path in paths if re.search(r"\.part$|/\.|^/tmp/|/recovering$", path)]
