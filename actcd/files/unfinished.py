@@ -55,7 +55,7 @@ class Unfinished:
         self.close()
 
     def close(self) -> None:
-        """Remove what is still at `path`. If that fails, it is abandoned. Can be called repeatedly."""
+        """Unlock and remove the work at `path`, or leave it to a later tidy() if that fails. Idempotent."""
         if self._descriptor >= 0:
             os.close(self._descriptor)
             self._descriptor = -1

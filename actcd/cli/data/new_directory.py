@@ -58,7 +58,7 @@ class NewDirectory(NamedTuple):
                 sync_path(self.data_dir)
                 if not all(each == work or remove_if_abandoned(each) for each in work_in(self.data_dir, RESTORE_WORK)):
                     raise RestoreError(f"another restore into {self.data_dir} is running")
-                self._expect_empty()  # another restore may have ended meanwhile
+                self._expect_empty()  # another restore may have finished since the first check
                 self._remove_files()
                 for folder in (self.snap, self.wal_dir):
                     self._make_folder(folder, model, undo)
