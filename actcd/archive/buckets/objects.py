@@ -15,6 +15,7 @@ from contextlib import contextmanager, suppress
 from datetime import timedelta
 from io import BytesIO
 from pathlib import Path
+from time import monotonic
 from typing import TYPE_CHECKING, Any, NoReturn, final
 
 from actcd.archive.buckets.places import read_place
@@ -42,6 +43,8 @@ PARTS_AT_ONCE = 2
 """Parts of an upload in flight, 5 MiB each. With the default time limit, their link needs 0.3 Mbit/s."""
 CONNECT_TIMEOUT_S = 5.0
 RETRIES_MAX = 3
+TIDY_EVERY_S = 3600.0
+"""Pause between searches for abandoned files. Those of a replaced container count as abandoned only after a day."""
 _ANSWER = re.compile(r"<Code>(.*?)</Code>\s*<Message>(.*?)</Message>", re.DOTALL)
 """The error in a response of S3 and Azure."""
 _ENDPOINT = re.compile(r"(https?://[^/\s]+)")
@@ -275,8 +278,7 @@ class Folder(Objects):
         super().__init__(url or str(folder))
         self._for_service = for_service
         self._folder = folder
-        self._tidied: set[Path] = set()
-        """Folders that were searched for the files of killed writers. They are too large for a search at each write."""
+        self._tidy_at_s = monotonic()
 
     @override
     def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
@@ -344,11 +346,15 @@ class Folder(Objects):
                 Unfinished(folder, tidies=False) as part,
                 replacing(folder / target.name, part=part, rename=rename) as file,
             ):
-                # The folders above may never get another file.
-                for each in {self._folder / parent for parent in Path(path).parents} - self._tidied:
-                    tidy(each)
-                    self._tidied.add(each)
+                self._tidy_if_due()
                 shutil.copyfileobj(BytesIO(data) if isinstance(data, bytes) else _rewound(data), file, 1 << 20)
+
+    def _tidy_if_due(self) -> None:
+        """Remove the files of killed writers from all folders, because some never get another file."""
+        if monotonic() >= self._tidy_at_s:
+            self._tidy_at_s = monotonic() + TIDY_EVERY_S
+            for place, _, _ in os.walk(self._folder):
+                tidy(Path(place))
 
     @contextmanager
     def _errors(self, path: str = "") -> Iterator[None]:

@@ -1,15 +1,17 @@
 """Objects of an archive behave alike in a folder and in a bucket."""
 
 import os
+import time
 
 import pytest
 from obstore.store import MemoryStore
 
-from actcd.archive.buckets.objects import Bucket, Folder, open_objects
+from actcd.archive.buckets.objects import TIDY_EVERY_S, Bucket, Folder, open_objects
 from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists, ObjectsError
 from actcd.archive.format.catalog import BASE, Entry
 from actcd.archive.writing.snapshots import SegmentFile
 from actcd.files.checksums import ScratchFile
+from tests.unit.files.test_unfinished import abandoned
 
 
 @pytest.fixture(params=["folder", "bucket"])
@@ -79,3 +81,17 @@ def test_a_base_whose_temporary_file_is_damaged_is_not_uploaded(objects, tmp_pat
     with pytest.raises(OSError, match="other bytes"):
         made.upload(objects)
     assert (objects.list(), made.file.closed) == ([("intact", size)], True)
+
+
+def test_writes_remove_abandoned_work_from_all_folders_once_an_hour(tmp_path, monkeypatch):
+    base, folder = tmp_path / "1/base", Folder(tmp_path)
+    base.mkdir(parents=True)
+    abandoned(base)
+    folder.put("2/changes/a", b"")
+    assert not any(base.iterdir())
+    later = abandoned(base)
+    folder.put("2/changes/b", b"")
+    assert later.exists()
+    monkeypatch.setattr("actcd.archive.buckets.objects.monotonic", lambda: time.monotonic() + TIDY_EVERY_S)
+    folder.put("2/changes/c", b"")
+    assert not any(base.iterdir())
