@@ -66,7 +66,7 @@ def _sums_of(data: bytes) -> array[int]:
 
 
 class ScratchFile(io.RawIOBase):
-    """A temporary file whose reads return what was appended, or raise OSError. Used by one thread at a time.
+    """A temporary file with verified reads, which raise OSError for changed bytes. Used by one thread at a time.
 
     It has no name, so it disappears however the process ends. Errors name its folder.
     """

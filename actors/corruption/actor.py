@@ -115,7 +115,14 @@ class CorruptionActor(NodeActor[CorruptionMessage]):
         )
         self._findings = findings = Findings(replies, raft, self.actor_ref, clock, logger)
         self._initial = InitialCheck(
-            *(local, first_timeout_s, may_serve, replies, hashes, findings, clock, logger),
+            local,
+            first_timeout_s,
+            may_serve,
+            replies,
+            hashes,
+            findings,
+            clock,
+            logger,
             by_majority=checks.by_majority,
             may_blame=not checks.revisions,
         )

@@ -108,9 +108,8 @@ def restore(
     WalError or OSError.
     """
     _check_identity(options)
-    with NewDirectory(
-        options.data_dir, options.wal_dir, None if make_snapshot else options.snapshot
-    ).building() as work:
+    directory = NewDirectory(options.data_dir, options.wal_dir, None if make_snapshot else options.snapshot)
+    with directory.building() as work:
         if make_snapshot is not None:
             options = replace(options, snapshot=make_snapshot(work))
         return _restore(options, work / "db", fs, progress)
