@@ -62,6 +62,29 @@ def btrfs_quota(directory: Path, size_bytes: int = DISK_BYTES) -> Iterator[Path]
         image.unlink()
 
 
+@contextmanager
+def thin_disk(directory: Path, pool: Path) -> Iterator[Path]:
+    """Mount a file system whose free blocks take no space in *pool*, and provide its image.
+
+    When the pool is full, writes succeed, and their syncs fail.
+    """
+    directory.mkdir()
+    with small_disk(pool, 600 << 20):
+        image = pool / "image"
+        try:
+            for command in (
+                ("mkfs.ext4", "-qb4096", "-E", "lazy_itable_init=0,lazy_journal_init=0", image, "512M"),
+                ("fallocate", "-l", "512M", image),
+                ("mount", "-o", "loop", image, directory),
+                ("fstrim", directory),
+            ):
+                if not shutil.which(command[0]) or subprocess.run(command, check=False).returncode:
+                    pytest.skip(f"{command[0]} is missing, or not permitted here")
+            yield image
+        finally:
+            subprocess.run(["umount", "--lazy", directory], check=False, capture_output=True)
+
+
 def fill(directory: Path, step_bytes: int = 1 << 20) -> Path:
     """Write to one file until there is no space for the next step."""
     ballast = directory / "ballast"
