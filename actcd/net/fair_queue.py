@@ -5,11 +5,15 @@ spends a limited time on clients' input, however much they send.  Among the conn
 that has used the least time comes first, so a light client does not wait for a heavy one.  A connection that was idle
 gets a small credit, however long it was idle.  The order of input within a connection never changes.  Pure except for
 the connections that it calls: the clock is passed in.
+
+The first input of all new connections, such as their TLS handshakes, shares one place.  With a place and a credit each,
+a fleet that reconnects would come before every connected client.
 """
 
 from __future__ import annotations
 
 import heapq
+from collections import deque
 from typing import TYPE_CHECKING, Final, Protocol
 
 from actcd.net import supervision
@@ -32,6 +36,13 @@ HURRY_S: Final = 5.0
 
 CREDIT_S: Final = 0.005
 """Credit of a new or idle connection: it starts at most this far below the average use."""
+
+NEW: Final = -1.0
+"""The `used_s` of a connection before its first input."""
+
+ARRIVALS_WEIGHT_MAX: Final = 16
+"""The place of new connections gets as much time as all waiting connections together, up to this many.  So clients get
+in beside a flood, but no faster than their first requests are served."""
 
 PIECE_BYTES: Final = 4096
 """Approximate input that is handled in one step: some forty puts, or a single larger message."""
@@ -56,12 +67,40 @@ class QueuedConnection(Protocol):
         """Close the connection immediately; unsent data is lost."""
 
 
+class _Arrivals:
+    """The place of new connections, the oldest first.  *put* gives one with further input its own place."""
+
+    def __init__(self, put: Callable[[QueuedConnection], None]) -> None:
+        self.used_s = 0.0
+        self.queued = False
+        self._put = put
+        self._waiting: deque[QueuedConnection] = deque()
+
+    def add(self, reader: QueuedConnection) -> None:
+        reader.used_s, reader.queued = 0.0, True
+        self._waiting.append(reader)
+
+    def proceed(self) -> bool:
+        reader = self._waiting.popleft()
+        reader.queued = False
+        try:
+            if reader.proceed():
+                self._put(reader)
+        except Exception as error:  # noqa: BLE001 - the boundary
+            supervision.contain(reader.abort, error)
+        return bool(self._waiting)
+
+    def abort(self) -> None:
+        """Do nothing: proceed() aborts the connection that has failed."""
+
+
 class FairQueue:
     """The queue of one listener, used only on its event loop.  *now* returns monotonic seconds."""
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
         self._waiting: list[tuple[float, int, QueuedConnection]] = []
+        self._arrivals = _Arrivals(self.put)
         self._count = 0
         self._fair_share_s = 0.0
         """Time that a connection with input at every moment would have used so far."""
@@ -87,6 +126,9 @@ class FairQueue:
 
     def take(self, reader: QueuedConnection) -> None:
         """Let *reader* proceed now if this turn has time left and no waiting connection used less; else queue it."""
+        if reader.used_s == NEW:
+            self._arrivals.add(reader)
+            reader = self._arrivals
         if reader.queued:
             return
         reader.used_s = max(reader.used_s, self._fair_share_s - CREDIT_S)
@@ -117,7 +159,7 @@ class FairQueue:
 
     def _serve(self, reader: QueuedConnection) -> None:
         began_s = self._now()
-        more = False
+        more, is_shared = False, reader is self._arrivals
         try:
             more = reader.proceed()
         except Exception as error:  # noqa: BLE001 - the boundary
@@ -127,8 +169,9 @@ class FairQueue:
             if self.is_hurried(began_s):
                 self._spent_s += took_s * TURN_S / HURRIED_TURN_S
             else:
-                self._spent_s += took_s * FLOOD_WEIGHT if more else took_s
+                self._spent_s += took_s * FLOOD_WEIGHT if more and not is_shared else took_s
             self._fair_share_s += took_s / (len(self._waiting) + 1)
-            reader.used_s += took_s
+            if more or self._waiting:  # time that no other input has wanted does not use up the credit
+                reader.used_s += took_s / min(len(self._waiting) or 1, ARRIVALS_WEIGHT_MAX) if is_shared else took_s
         if more:
             self._push(reader)

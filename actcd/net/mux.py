@@ -10,6 +10,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from actcd.net.buffered_protocol import SharedBufferProtocol
+from actcd.net.fair_queue import NEW
 from actcd.net.http1.connection import Http1Connection
 from actcd.net.http2.connection import Http2Connection
 from actcd.net.http2.frames import PREFACE
@@ -51,8 +52,10 @@ def has_room(server: ServerState, transport: asyncio.BaseTransport) -> bool:
 class MuxConnection(SharedBufferProtocol):
     """A connection whose protocol is not known yet."""
 
-    def __init__(self, server: ServerState) -> None:
+    def __init__(self, server: ServerState, *, is_new: bool = True) -> None:
+        """*is_new* is False after a handshake, which has waited among the fair queue's new connections already."""
         super().__init__(server.read_buffer)
+        self._used_s = NEW if is_new else 0.0
         self._server = server
         self._seen = b""
         self._transport: asyncio.Transport | None = None
@@ -78,9 +81,11 @@ class MuxConnection(SharedBufferProtocol):
         known = self._seen[: len(PREFACE)]
         if known == PREFACE:
             http2 = Http2Connection(self._server, transport)
+            http2.used_s = self._used_s
             self._hand_over(Http2Protocol(http2), http2.data_received)
         elif not PREFACE.startswith(known):
             http1 = Http1Connection(self._server, transport)
+            http1.used_s = self._used_s
             self._hand_over(http1, http1.data_received)
 
     def connection_lost(self, exc: Exception | None) -> None:

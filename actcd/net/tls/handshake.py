@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.net import supervision
 from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.event_loop import TlsProtocol
+from actcd.net.fair_queue import NEW
 from actcd.net.lingering_close import lingering_close, peer_name, unmapped
 from actcd.net.mux import MuxConnection, has_room
 from actcd.net.reverse_dns import names_of
@@ -108,7 +109,7 @@ class HandshakeConnection(SharedBufferProtocol):
         self._is_decided = False
         """Whether the client was handed over or rejected."""
         self._hello = b""
-        self.used_s = 0.0
+        self.used_s = NEW
         self.queued = False
 
     # -- called by asyncio, before TLS ---------------------------------------------------------------------------------
@@ -209,7 +210,7 @@ class HandshakeConnection(SharedBufferProtocol):
         """Serve the client on *transport*."""
         self._is_decided = True
         self._forget()
-        connection = MuxConnection(self._server)
+        connection = MuxConnection(self._server, is_new=False)
         transport.set_protocol(connection)
         connection.connection_made(transport)
         return connection

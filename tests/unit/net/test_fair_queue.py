@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actcd.net.fair_queue import CREDIT_S, TURN_S, FairQueue
+from actcd.net.fair_queue import ARRIVALS_WEIGHT_MAX, CREDIT_S, NEW, TURN_S, FairQueue
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -57,6 +57,12 @@ class World:
 
     def connection(self, *pieces_s: float) -> Connection:
         return Connection(self.clock, self.served, pieces_s)
+
+    def fleet(self, count, *pieces_s):
+        fleet = [self.connection(*pieces_s) for _ in range(count)]
+        for each in fleet:
+            each.used_s = NEW
+        return fleet
 
     def turn(self, *came: Connection) -> float:
         """Queue input of these connections and run one turn of the loop. Return the time that input took in it."""
@@ -169,3 +175,35 @@ def test_a_flood_gets_shorter_turns_than_a_crowd_of_single_requests() -> None:
     piece_s, flooded, crowded = TURN_S / 100, World(), World()
     assert flooded.turn(flooded.connection(*[piece_s] * 200)) < TURN_S / 4
     assert crowded.turn(*[crowded.connection(piece_s) for _ in range(200)]) >= TURN_S
+
+
+@pytest.mark.parametrize("pieces_s", [(0.001,), (0.001, 0.0002), (0.0001, 0.0002, 0.0002)])
+def test_a_fleet_of_new_connections_hardly_delays_a_connected_one(pieces_s):
+    world = World()
+    connected, fleet = world.connection(0.01), world.fleet(4000, *pieces_s)
+    world.turn(connected)
+    world.turn(*fleet)
+    while world.queue:
+        connected.pieces_s, began_s = [0.0001], world.clock()
+        while connected.pieces_s:
+            world.turn(connected)
+        assert world.clock() - began_s < 0.1
+    assert not any(each.pieces_s for each in fleet)
+
+
+@pytest.mark.parametrize("busy_count", [1, ARRIVALS_WEIGHT_MAX])
+def test_new_connections_get_half_of_the_time_beside_a_flood(busy_count):
+    world = World()
+    busy, fleet = [world.connection(*[0.001] * 2000) for _ in range(busy_count)], world.fleet(1000, 0.001)
+    world.turn(*busy, *fleet)
+    while fleet[-1].pieces_s:
+        world.turn()
+    assert sum(each.spent_s for each in busy) == pytest.approx(1.0, rel=0.2)
+
+
+def test_a_new_connection_that_raises_does_not_hold_up_later_ones(contained):
+    world = World()
+    [broken], [later] = world.fleet(1), world.fleet(1, 0.001)
+    world.turn(world.connection(TURN_S * 2), broken, later)
+    world.turn()
+    assert (broken.aborted, later.pieces_s, len(contained)) == (True, [], 1)
