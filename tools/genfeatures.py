@@ -114,6 +114,9 @@ which to use | grpcio and Python's `ssl` have no setting for it; Java rejects lo
 | responses to requests with gzip | uncompressed below 256 bytes, in streams below 16 KiB, \
 and with `engine: grpcio` | small ones would grow, and events would be compressed for each watcher; \
 grpcio hides the request's encoding |
+| `content-type` of gRPC responses | `application/grpc`, also if the request has added `+proto` | gRPC defines both as \
+protobuf, and a fixed header is faster |
+| HTTP/2 without TLS that is not gRPC | served like HTTP/1.1, instead of 415 | pages and JSON work with both protocols |
 | TCP keep-alive to buckets and to collectors of traces | left to their libraries | each request has a timeout |
 | TLS session resumption | none | a resumed session would bypass changed authorities and revocation lists |
 | TLS 1.2 with CBC | suites with SHA-256 instead of SHA-1, unless `cipher-suites` names others | Python's defaults |

@@ -29,7 +29,8 @@ _STATUS_200: Final = b"\x88"
 
 RESPONSE_BLOCK: Final = _STATUS_200 + encode_literal(b"content-type", b"application/grpc")
 GZIP_RESPONSE_BLOCK: Final = RESPONSE_BLOCK + encode_literal(b"grpc-encoding", b"gzip")
-TRAILERS_OK_BLOCK: Final = encode_literal(b"grpc-status", b"0")
+TRAILERS_OK_BLOCK: Final = encode_literal(b"grpc-status", b"0") + encode_literal(b"grpc-message", b"")
+"""gRPC allows omitting the empty message, but Go sends it, and the Erlang client waits for exactly these trailers."""
 
 
 class MessageFaultError(Exception):

@@ -47,6 +47,12 @@ def _frame(kind, flags, stream, payload=b""):
 
 def http2(port, path, body=b"", headers=(), timeout_s=5.0):
     """One request on a new connection, without flow control. Return the fields of the response, and its body."""
+    blocks, data = header_blocks(port, path, body, headers, timeout_s)
+    return {name: value for block in blocks for name, value in block}, data
+
+
+def header_blocks(port, path, body=b"", headers=(), timeout_s=5.0):
+    """Like http2(), with the list of fields of each HEADERS frame."""
     fields = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "127.0.0.1", **dict(headers)}
     block = hpack.Encoder().encode([(raw(name), raw(value)) for name, value in fields.items()], huffman=False)
     out = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + _frame(4, 0, 0, struct.pack(">HI", 4, 1 << 30))
@@ -54,7 +60,7 @@ def http2(port, path, body=b"", headers=(), timeout_s=5.0):
     for at in range(0, len(block), 16384):
         out += _frame(9 if at else 1, 4 if at + 16384 >= len(block) else 0, 1, block[at : at + 16384])
     out += b"".join(_frame(0, 0, 1, body[at : at + 16384]) for at in range(0, len(body), 16384)) + _frame(0, 1, 1)
-    answer, data, decoder = {}, [], hpack.Decoder()
+    answer, data, decoder = [], [], hpack.Decoder()
     with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), 5) as link:
         link.sendall(out)
         link.settimeout(timeout_s)
@@ -64,7 +70,7 @@ def http2(port, path, body=b"", headers=(), timeout_s=5.0):
                     break
                 kind, flags, payload = start[3], start[4], reader.read(int.from_bytes(start[:3], "big"))
                 if kind == 1:
-                    answer.update(decoder.decode(payload, raw=True))
+                    answer.append(decoder.decode(payload, raw=True))
                 elif kind == 0:
                     data.append(payload)
                 if kind in (3, 7) or (kind in (0, 1) and flags & 1):

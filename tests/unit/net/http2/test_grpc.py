@@ -31,7 +31,7 @@ def test_reply_on_the_wire() -> None:
     assert body.payload == b"\0\0\0\0\x05hello"
     assert trailers[:2] == (frames.HEADERS, END_HEADERS | END_STREAM)
     assert client.fields(headers) == [(":status", "200"), ("content-type", "application/grpc")]
-    assert client.fields(trailers) == [("grpc-status", "0")]
+    assert client.fields(trailers) == [("grpc-status", "0"), ("grpc-message", "")]
     assert not client.decoder.header_table.dynamic_entries
 
 
@@ -407,7 +407,7 @@ def test_finish_waits_for_what_is_queued() -> None:
     client.received()
     client.feed(frames.window_update_frame(1, 5))
     received = client.received()
-    assert client.outcome(1, received) == (b"\0\0\0\x03abc"[2:], {"grpc-status": "0"})
+    assert client.outcome(1, received) == (b"\0\0\0\x03abc"[2:], {"grpc-status": "0", "grpc-message": ""})
     assert recorder.told == [OK]
 
 
