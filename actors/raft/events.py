@@ -32,6 +32,13 @@ def log_event(logger: structlog.stdlib.BoundLogger, event: RaftEvent) -> None:
     fields = {"event_kind": event.event_kind} | {name: shown(name, value) for name, value in event._asdict().items()}
     if isinstance(event, ELECTION_STEPS):
         logger.debug("raft event", **fields)
+    elif isinstance(event, events.EntriesKept):
+        logger.warning(
+            "a member lags, and the entries that it lacks take much of the leader's memory",
+            peer_id=fields["peer_id"],
+            size_bytes=event.size_bytes,
+            limit_bytes=event.limit_bytes,
+        )
     elif isinstance(event, events.CatchUpAbandoned):
         logger.warning(
             "dropped entries that a member lacks, so it may need a snapshot",

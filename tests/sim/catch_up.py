@@ -20,13 +20,15 @@ from actcd.testing.history.revisions import Failure
 from tests.sim.connections import Call
 from tests.sim.member import SimMember, peer_urls
 from tests.sim.overload.mixes import Mix, Writer
-from tests.sim.overload.run import Run
+from tests.sim.overload.run import Client, Run
 from tests.sim.snapshot_transfers import PIECES, Upload
 
 SCALE = 2000
 WRITES_PER_S = 10
 ENTRY_BYTES = 1000
 """Together they stand for 19 MiB per second."""
+WRITER = Writer(0, 0.0, 1.0, ENTRY_BYTES, per_s=WRITES_PER_S, lasts_s=inf)
+BURSTS_COUNT = 2
 
 
 class Story(NamedTuple):
@@ -38,11 +40,14 @@ class Story(NamedTuple):
     """The rate of the member's link, as a multiple of the load."""
     breaks_after_s: float
     """The time from the snapshot until the stream of appends breaks once."""
+    burst_s: float = 0
+    """After the snapshot, the client pauses for twice this time and triples its rate for this time, in turns."""
 
 
 def story_of(seed):
     choice = Random(f"catch up {seed}").choice
-    return Story(*map(choice, ((False, True), (20, 5000), (1, 10, 30), (0, 5, 40), (1.5, 3, 20), (1, 5, 20))))
+    choices = (False, True), (20, 5000), (1, 10, 30), (0, 5, 40), (1.5, 3, 20), (1, 5, 20), (0, 2, 10)
+    return Story(*map(choice, choices))
 
 
 class Stream:
@@ -104,6 +109,13 @@ class CatchUp(Run):
         self._snapshots_count += 1
         self.cluster.schedule.after(self._story.breaks_after_s, partial(self._stream.break_off, self._leader.peers))
         self.cluster.schedule.spent_s += self._story.install_s
+        if burst_s := self._story.burst_s:
+            self._clients[0].ends_s = 0.0
+            burst = replace(WRITER, per_s=3 * WRITES_PER_S, lasts_s=burst_s)
+            writers = [replace(burst, begins_s=(3 * number + 2) * burst_s) for number in range(BURSTS_COUNT)]
+            for writer in (*writers, replace(WRITER, begins_s=3 * BURSTS_COUNT * burst_s)):
+                self._clients.append(Client(self, len(self._clients), writer))
+                self._clients[-1].ends_s += self.now_s
 
     def _pass(self, length_s):
         self.cluster.schedule.run_until(self.cluster.schedule.now_s + length_s)
@@ -118,7 +130,7 @@ class CatchUp(Run):
     def play(self):
         """Raises Failure."""
         story, leader = self._story, self._leader.raft
-        [client] = self.start([Writer(0, 0.0, 1.0, ENTRY_BYTES, per_s=WRITES_PER_S, lasts_s=inf)])
+        self._clients = self.start([WRITER])
         if not story.joins:
             self.members[2].end(power=False)
         self._pass(10.0)
@@ -126,6 +138,7 @@ class CatchUp(Run):
         self._stream = Stream(self.cluster.network, late.id, story.speed)
         assert late.start()
         self.wait_until(lambda: late.raft.applied >= leader.applied - 1 or self._snapshots_count > 1, "it stays behind")
+        self._pass(3 * (BURSTS_COUNT + 1) * story.burst_s)
         if self._snapshots_count != 1:
             raise Failure(f"{late.name} has got {self._snapshots_count} snapshots")
         self._pass(retention.SNAPSHOT_PATIENCE_S)
@@ -133,7 +146,7 @@ class CatchUp(Run):
         self._pass(10.0)
         if len(leader.log) > min(story.tail_entries, retention.TAIL_BYTES_MAX / ENTRY_BYTES) + WRITES_PER_S:
             raise Failure(f"the leader keeps {len(leader.log)} entries for a member that hangs")
-        if errors := [write.error for write in client.writes if write.error]:
+        if errors := [write.error for client in self._clients for write in client.writes if write.error]:
             raise Failure(f"{len(errors)} writes fail: {errors[0]}")
 
 

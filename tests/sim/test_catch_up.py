@@ -19,3 +19,8 @@ def test_one_snapshot_suffices_while_a_client_writes(seed):
 def test_a_leader_that_keeps_too_little_or_too_much_is_detected(monkeypatch, keeps, symptom):
     monkeypatch.setattr(Retention, "_advances", lambda *_: keeps)
     assert symptom in run(0, SLOW)
+
+
+@pytest.mark.extended
+def test_one_snapshot_suffices_for_a_member_that_loses_ground_during_bursts():
+    assert run(0, SLOW._replace(speed=1.5, burst_s=10)) == ""

@@ -174,6 +174,15 @@ class MessageRefused(NamedTuple):
     event_kind: str = "message refused"
 
 
+class EntriesKept(NamedTuple):
+    """The applied entries that *peer_id* lacks take *size_bytes* of memory. The leader drops them at *limit_bytes*."""
+
+    peer_id: MemberId
+    size_bytes: int
+    limit_bytes: int
+    event_kind: str = "entries kept"
+
+
 class CatchUpAbandoned(NamedTuple):
     """The leader no longer keeps the entries after *last_index* for *peer_id*. They took *size_bytes* of memory."""
 
@@ -212,6 +221,7 @@ RaftEvent = (
     | TransferStarted
     | TransferAborted
     | MessageRefused
+    | EntriesKept
     | CatchUpAbandoned
     | CommitBeyondLog
 )

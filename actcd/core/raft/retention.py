@@ -2,6 +2,7 @@
 
 Every member keeps a *tail* of recent entries, because it may become the leader. The leader also keeps what a member has
 not acknowledged, as long as that member advances. Otherwise the writes during one snapshot would require the next.
+That includes a member that loses ground: during a burst of writes, so does one that is faster than the average load.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 from math import ceil
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.raft.events import CatchUpAbandoned
+from actcd.core.raft.events import CatchUpAbandoned, EntriesKept
 from actcd.core.raft.lag import SYNC_TIMEOUTS_MAX
 from actcd.core.raft.tracker import ProgressState
 from actcd.core.types import Index
@@ -29,6 +30,9 @@ CATCH_UP_BYTES_MAX = 1 << 30
 SNAPSHOT_PATIENCE_S: Final = 30.0
 """Seconds that the leader waits for each acknowledgement after a snapshot, whose installation takes time."""
 
+WARN_EVERY_S: Final = 10.0
+"""Pause between the warnings of a member that lacks more than TAIL_BYTES_MAX."""
+
 BATCH_ENTRIES: Final = 1000
 BATCH_BYTES: Final = 1 << 20
 """Between two ticks, entries are dropped whenever that many, or that size, have been applied."""
@@ -46,6 +50,7 @@ class _Peer:
         """Applies while the member is connected. It is short, so that a hung member costs little memory."""
         self.recovers_until = 0
         """Applies from the start of a snapshot, and is renewed until the member has reached the tail."""
+        self.quiet_until = 0
 
 
 class Retention:
@@ -93,6 +98,9 @@ class Retention:
                     abandoned.append(CatchUpAbandoned(member, index, size_bytes, "the member does not advance"))
                 else:
                     until = min(until, index)
+                    if size_bytes > TAIL_BYTES_MAX and self._ticks >= peer.quiet_until:
+                        peer.quiet_until = self._tick_after(WARN_EVERY_S)
+                        node.emit(EntriesKept(member, size_bytes, self._bytes_max))
         node.compact(Index(min(until, log.first - 1 + DROPPED_ENTRIES_MAX)))
         for event in abandoned:
             if event.last_index < log.first - 1:

@@ -127,6 +127,7 @@ MESSAGES: Final = {
     "store-lacks-space": "the disk has no space for the store's changes; they wait in memory",
     "disk-recovered": "the disk responds again",
     "member-entries-dropped": "dropped entries that a member lacks, so it may need a snapshot",
+    "member-entries-kept": "a member lags, and the entries that it lacks take much of the leader's memory",
     "member-behind": "this member is behind its cluster, and sends its clients away",
     "disk-stalled": "the disk does not respond",
     "election-started": "this member is a candidate",

@@ -3,7 +3,7 @@
 import pytest
 
 from actcd.core.raft import retention
-from actcd.core.raft.events import CatchUpAbandoned
+from actcd.core.raft.events import CatchUpAbandoned, EntriesKept
 from actcd.core.raft.messages import MessageType
 from actcd.core.raft.retention import Retention
 from tests.unit.core.raft.nodes import acknowledge, drain, make_leader, make_node, message
@@ -14,7 +14,7 @@ MIB = bytes(1 << 20)
 
 class Leader:
     def __init__(self, quota_bytes=0):
-        self.node, self.reasons = make_leader(), []
+        self.node, self.reasons, self.warnings = make_leader(), [], []
         self.retention = Retention(self.node, TAIL_ENTRIES, quota_bytes, 0.1)
         self.progress = self.node.progress[3]
         acknowledge(self.node, 3)
@@ -27,7 +27,9 @@ class Leader:
         self.retention.note_applied()
         for _ in range(10 * then_s):
             self.retention.tick()
-        self.reasons += [each.reason for each in drain(self.node).events if isinstance(each, CatchUpAbandoned)]
+        events = drain(self.node).events
+        self.warnings += [(each.peer_id, each.size_bytes >> 20) for each in events if isinstance(each, EntriesKept)]
+        self.reasons += [each.reason for each in events if isinstance(each, CatchUpAbandoned)]
 
     def begin_snapshot(self):
         self.node.report_unreachable(3)
@@ -59,6 +61,14 @@ def test_sent_entries_are_kept_until_a_member_that_advances_acknowledges_them():
         leader.write(then_s=1)
         assert leader.node.log.first == index
     assert leader.reasons == []
+
+
+def test_a_member_that_lacks_more_than_the_largest_tail_is_reported_every_ten_seconds():
+    leader = Leader()
+    for index in range(1, 31):
+        acknowledge(leader.node, 3, index)
+        leader.write(11, MIB, then_s=1)
+    assert (leader.warnings, leader.reasons) == ([(3, 131), (3, 221)], [])
 
 
 def test_a_hung_member_is_abandoned_after_two_election_timeouts_and_reported_once():
