@@ -152,7 +152,7 @@ def _pair(kv: KeyValue, options: PrintOptions) -> Iterator[Line]:
 
 
 def _escaped(value: bytes) -> str:
-    return "".join(f"\\x{byte:02x}" for byte in value)
+    return f" {value.hex(' ')}".replace(" ", "\\x") if value else ""
 
 
 def _time_to_live(answer: rpc_pb2.LeaseTimeToLiveResponse, options: PrintOptions) -> bytes:
