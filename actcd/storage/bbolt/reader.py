@@ -151,7 +151,8 @@ class BoltFile:
 
         The iterator raises BoltCorrupt if the file is damaged. Each bucket can be read only once.
         """
-        return ((key, value) for key, value, _ in self.located_items(bucket))
+        for key, value, _ in self.located_items(bucket):
+            yield key, value
 
     def located_items(self, bucket: bytes) -> Iterator[tuple[bytes, bytes, int]]:
         """Like items(), but each item also has its offset in the file."""
@@ -171,7 +172,7 @@ class BoltFile:
         """Return the newest valid meta page. A crash may have torn one of the two."""
         first, fault = self._try_meta(0)
         sizes = PAGE_SIZES_BYTES if first is None else (first.page_size,)
-        seconds = (self._try_meta(size_bytes)[0] for size_bytes in sizes if size_bytes < self._size_bytes)
+        seconds = [self._try_meta(size_bytes)[0] for size_bytes in sizes if size_bytes < self._size_bytes]
         metas = [meta for meta in (first, *seconds) if meta is not None]
         if not metas:
             raise self._corrupt(0, f"there is no valid meta page, so the file is damaged or not a bbolt file: {fault}")
@@ -215,9 +216,9 @@ class BoltFile:
             content, _, count, page_at = page
             size_bytes = len(content)
             table_end = PAGE_HEADER_SIZE_BYTES + ELEMENT_SIZE_BYTES * count
-            numbers = iter(struct.unpack_from(f"<{4 * count}I", content, PAGE_HEADER_SIZE_BYTES))
             element = PAGE_HEADER_SIZE_BYTES
-            for flags, position, key_size, value_size in zip(numbers, numbers, numbers, numbers, strict=True):
+            table: Iterator[tuple[int, int, int, int]] = struct.iter_unpack("<4I", content[element:table_end])
+            for flags, position, key_size, value_size in table:
                 start = element + position
                 middle = start + key_size
                 end = middle + value_size

@@ -9,6 +9,7 @@ from __future__ import annotations
 from itertools import islice
 from typing import TYPE_CHECKING
 
+from actcd.core.gil import allow_switch
 from actcd.core.mvcc.key_encoding import (
     ATTACHED,
     CURRENT,
@@ -22,7 +23,7 @@ from actcd.core.mvcc.key_encoding import (
     record_revision,
     record_start,
 )
-from actcd.core.mvcc.record import decode_kv, key_of, revision_of_row
+from actcd.core.mvcc.record import key_of, revision_of_row, succession
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -47,6 +48,7 @@ def rebuild(backend: Backend) -> Iterator[tuple[str, int]]:
     derived = _Derivation(backend)
     count = 0
     for at, kv in backend.scan(record_start(0), after(RECORDS)):
+        allow_switch()
         derived.show(at, kv)
         count += 1
         if len(derived.rows) >= ROWS_PER_BATCH:
@@ -54,8 +56,8 @@ def rebuild(backend: Backend) -> Iterator[tuple[str, int]]:
             derived.rows = {}
             yield "keys", count
     backend.write(derived.rows.items())
-    attached = iter([(attached_key(lease, key), b"") for key, lease in derived.leased.items()])
-    while batch := list(islice(attached, ROWS_PER_BATCH)):
+    leased = iter(derived.leased.items())
+    while batch := [(attached_key(lease, key), b"") for key, lease in islice(leased, ROWS_PER_BATCH)]:
         backend.write(batch)
     yield "keys", count
 
@@ -96,9 +98,9 @@ class _Derivation:
         """Process the next record."""
         main, sub, tombstone = record_revision(at)
         key = key_of(kv)
-        change = None if tombstone or not kv else decode_kv(kv)
+        _, version, lease = (b"", 0, 0) if tombstone or not kv else succession(kv, key)
         live_key = CURRENT + key
-        if change is not None and change.version == 1:
+        if version == 1:
             before = None
         elif live_key in self.rows:
             before = self.rows[live_key]
@@ -110,5 +112,5 @@ class _Derivation:
             self.rows[history_key(key, main, sub)] = TOMBSTONE
         self.rows[live_key] = None if tombstone else self._backend.live_row(at)
         self.leased.pop(key, None)
-        if change is not None and change.lease:
-            self.leased[key] = change.lease
+        if lease:
+            self.leased[key] = lease
