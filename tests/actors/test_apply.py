@@ -45,6 +45,7 @@ from actcd.core.membership.change import add_member_change
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.range_reader import read_range
+from actcd.core.mvcc.record import key_of, untagged
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
 from actcd.core.mvcc.watch.history import History
@@ -173,7 +174,7 @@ def test_a_count_during_a_large_deletion_takes_one_step(machine, monkeypatch):
     with pytest.raises(StopIteration) as stop:
         next(read_range(store.view(), b"0", b"\0", 0, Meter()))
     assert stop.value.value.count == 21
-    assert next(stop.value.value.names()) == [b"a00", b"a01", b"a02"]
+    assert [key_of(untagged(each)) for each in next(stop.value.value.records())] == [b"a00", b"a01", b"a02"]
 
 
 def test_a_large_deletion_keeps_no_values(machine):

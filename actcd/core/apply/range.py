@@ -1,8 +1,8 @@
 """Range requests: a request and a view in, the encoded response out.
 
-Records are copied in their stored form. If a request sorts or filters by fields of the records, or needs only keys,
-protobuf decodes many records at a time, which takes a fraction of the time of decoding each in Python. Limit, sort and
-count behave as in etcd, including its peculiarities (its API guide describes Range).
+Records are copied in their stored form. If a request sorts or filters by fields of the records, protobuf decodes
+many records at a time, which takes a fraction of the time of decoding each in Python. Limit, sort and count behave as
+in etcd, including its peculiarities (its API guide describes Range).
 """
 
 from __future__ import annotations
@@ -12,13 +12,11 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.core import steps
-from actcd.core.mvcc.index.key_index import KEY_RECORDS_MAX
 from actcd.core.mvcc.range_reader import read_range
-from actcd.core.mvcc.record import key_of, tagged, untagged
+from actcd.core.mvcc.record import key_of, untagged, without_value
 from actcd.core.steps import Meter, joined, next_rows, size_of, sorted_positions
 from actcd.core.wire import tags
 from actcd.core.wire.varint import varint
-from actcd.proto.keys_pb2 import Keys
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 
 if TYPE_CHECKING:
@@ -33,6 +31,7 @@ if TYPE_CHECKING:
 _UNSORTED: Final = RangeRequest.NONE
 _DESCEND: Final = RangeRequest.DESCEND
 _BY_KEY: Final = RangeRequest.KEY
+_BY_VALUE: Final = RangeRequest.VALUE
 _SORT_FIELDS: Final = {
     RangeRequest.VERSION: attrgetter("version"),
     RangeRequest.CREATE: attrgetter("create_revision"),
@@ -43,9 +42,6 @@ _REVISIONS: Final = attrgetter("mod_revision", "create_revision")
 
 COUNT_OF_ONE: Final = tags.RANGE_RESPONSE_COUNT + b"\x01"
 MORE: Final = tags.RANGE_RESPONSE_MORE + b"\x01"
-
-_CACHED_PER_ROW: Final = 4
-"""Listing this many cached keys takes about as long as reading a row."""
 
 
 def range_response(view: View, request: RangeRequest, header: bytes) -> Steps[bytes]:
@@ -74,7 +70,7 @@ def range_pieces(view: View, request: RangeRequest, header: bytes, meter: Meter)
             more = 0 < limit < len(records)
             contents = _in_pieces(records[:limit] if more else records, request.keys_only, meter)
         else:
-            contents = _keys_only(found, limit, meter) if request.keys_only else _joined(found.records(limit))
+            contents = _joined(found.records(limit, request.keys_only))
         for piece in contents:
             pieces.append(piece)
             if meter.ends_step():
@@ -144,37 +140,6 @@ def count_field(count: int) -> bytes:
     return tags.RANGE_RESPONSE_COUNT + varint(count) if count else b""
 
 
-def _keys_only(found: RangeReader, limit: int, meter: Meter) -> Iterator[bytes]:
-    """Yield the records without values, in pieces. The record of a live key is cached until it changes."""
-    if min(limit or found.count, found.count) > KEY_RECORDS_MAX:
-        for records in found.records(limit):
-            yield _piece(records, keys_only=True)
-        return
-    for names in found.names(limit):
-        cache = found.view.reader.key_records(found.revision) or {}
-        cached = [cache.get(name, b"") for name in names]
-        meter.spend(len(names) // _CACHED_PER_ROW, size_of(cached))
-        unread = [names[at] for at in range(len(names)) if not cached[at]]
-        if unread:
-            fresh: dict[bytes, bytes] = {}
-            for records in found.records_of(unread):
-                fresh.update(_cache_keys(found, records))
-                yield b""
-            cached = [cached[at] or fresh.get(names[at], b"") for at in range(len(names))]
-        yield b"".join(cached)
-
-
-def _cache_keys(found: RangeReader, records: list[bytes]) -> dict[bytes, bytes]:
-    """Return *records* without values by their keys, and cache them if they are still the live ones."""
-    fresh = {key_of(kv): tagged(kv) for kv in [each.SerializeToString() for each in _keys_of(records).kvs]}
-    cache = found.view.reader.key_records(found.revision)
-    if cache is not None:
-        if len(cache) >= KEY_RECORDS_MAX:
-            cache.clear()
-        cache.update(fresh)
-    return fresh
-
-
 def _select(found: RangeReader, request: RangeRequest, meter: Meter) -> Steps[list[bytes]]:
     """Filter and sort the records. One more than the limit is kept, to show that there are more.
 
@@ -185,7 +150,8 @@ def _select(found: RangeReader, request: RangeRequest, meter: Meter) -> Steps[li
     field = _SORT_FIELDS.get(request.sort_target)
     records: list[bytes] = []
     values: list[Any] = []
-    for read in found.records(kept_count if request.sort_order == _UNSORTED and not has_filters else 0):
+    limit = kept_count if request.sort_order == _UNSORTED and not has_filters else 0
+    for read in found.records(limit, request.keys_only and request.sort_target != _BY_VALUE):
         some = read
         kvs: list[Any] = RangeResponse.FromString(b"".join(read)).kvs[:] if has_filters or field is not None else []
         if has_filters:
@@ -224,7 +190,7 @@ def _joined(lists: Iterator[list[bytes]]) -> Iterator[bytes]:
 
 
 def _piece(records: list[bytes], keys_only: bool) -> bytes:
-    return _keys_of(records).SerializeToString() if keys_only else b"".join(records)
+    return b"".join([without_value(record) for record in records] if keys_only else records)
 
 
 def _filters(request: RangeRequest) -> bool:
@@ -245,9 +211,3 @@ def _positions_within_bounds(kvs: list[Any], request: RangeRequest) -> list[int]
         for at, (mod, create) in enumerate(map(_REVISIONS, kvs))
         if mod_min <= mod <= mod_max and create_min <= create <= create_max
     ]
-
-
-def _keys_of(records: list[bytes]) -> Keys:
-    keys = Keys.FromString(b"".join(records))
-    keys.DiscardUnknownFields()  # the values
-    return keys

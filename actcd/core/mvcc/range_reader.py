@@ -7,13 +7,14 @@ yield, and the caller pauses between two lists.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.core import steps
+from actcd.core.mvcc.index.key_index import KEY_RECORD_BYTES_MAX, KEY_RECORDS_MAX
 from actcd.core.mvcc.index.past_keys import keys_at
 from actcd.core.mvcc.index.sorted_keys import SortedKeys
 from actcd.core.mvcc.key_encoding import FROM_KEY, record_start
-from actcd.core.mvcc.record import POINTER_TAG, revision_of_row
+from actcd.core.mvcc.record import POINTER_TAG, revision_of_row, without_value
 from actcd.core.steps import size_of
 
 if TYPE_CHECKING:
@@ -22,6 +23,9 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.backend import Find
     from actcd.core.mvcc.view import View
     from actcd.core.steps import Meter, Steps
+
+_CACHED_PER_ROW: Final = 4
+"""Listing this many cached keys takes about as long as reading a row."""
 
 
 class RangeReader:
@@ -38,9 +42,10 @@ class RangeReader:
         self._meter = meter
         self.count = keys.count_range(key, range_end)
 
-    def records(self, limit: int = 0) -> Iterator[list[bytes]]:
+    def records(self, limit: int = 0, keys_only: bool = False) -> Iterator[list[bytes]]:
         """Yield the records in key order, at most *limit* unless that is 0."""
         left, key, keys = min(limit or self.count, self.count), self._key, self._keys
+        keeps = left <= KEY_RECORDS_MAX
         is_newest = keys is self.view.reader.live_keys and self.revision == self.view.reader.revision
         while left:
             count = step_count(keys, key, left)
@@ -50,22 +55,25 @@ class RangeReader:
             left, key = left - count, rest
             if left and keys is self._keys:  # writes may change the live index during the pause
                 keys = keys.copy()
-            yield from self._resolved(rows)
+            yield from self._without_values(rows, keeps) if keys_only else self._resolved(rows)
 
-    def names(self, limit: int = 0) -> Iterator[list[bytes]]:
-        """Yield the keys in order, at most *limit* unless that is 0."""
-        left, key = min(limit or self.count, self.count), self._key
-        keys = self._keys
-        while left:
-            names = keys.first(key, step_count(keys, key, left))
-            left, key = left - len(names), names[-1] + b"\x00"
-            if left and keys is self._keys:  # writes may change the live index during the pause
-                keys = keys.copy()
-            yield names
-
-    def records_of(self, names: list[bytes]) -> Iterator[list[bytes]]:
-        """Yield the records of some sorted keys of the range."""
-        return self._resolved(self._corrected(names, [self._keys.row(name) or b"" for name in names]))
+    def _without_values(self, rows: list[bytes], keeps: bool) -> Iterator[list[bytes]]:
+        """Like _resolved(). The record of a row never changes, so the cache serves all revisions."""
+        cache = self.view.reader.key_index.records()
+        found = [cache.get(row, b"") for row in rows]
+        unread = [at for at in range(len(rows)) if not found[at]]
+        if keeps and len(cache) + len(unread) > KEY_RECORDS_MAX:
+            cache.clear()
+        places = iter(unread)
+        for records in self._resolved([rows[at] for at in unread]):
+            for record in records:
+                at = next(places)
+                found[at] = without_value(record)
+                if keeps and len(found[at]) <= KEY_RECORD_BYTES_MAX:
+                    cache[rows[at]] = found[at]
+            yield []
+        self._meter.spend(len(rows) // _CACHED_PER_ROW, size_of(found))
+        yield found
 
     def _are_right(self, rows: list[bytes]) -> bool:
         """Return True if all *rows* are pointers to records up to the revision. Pointers sort by their revisions."""

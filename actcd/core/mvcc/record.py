@@ -72,6 +72,17 @@ def untagged(record: bytes) -> bytes:
     return record[start:]
 
 
+def without_value(record: bytes) -> bytes:
+    """Return *record* as it appears in a response with keys only."""
+    start = at = read_varint(record, 1)[1]
+    while at < len(record):
+        number, after = read_varint(record, at + 1)
+        if record[at] == VALUE_TAG:
+            return tagged(record[start:at] + record[after + number :])
+        at = after + number if record[at] == KEY_TAG else after
+    return record
+
+
 def succession(kv: bytes, key: bytes) -> tuple[bytes, int, int]:
     """Return what the next put of *key* needs from its current *kv*: encoded create_revision, version, lease.
 

@@ -52,10 +52,6 @@ class LayeredReader:
         """Changes when the backend is opened again, which ends the scans of a reader that is not pinned."""
         return 0
 
-    def key_records(self, revision: int) -> dict[bytes, bytes] | None:
-        """Return the cache of records without values, if this reader is at *revision*."""
-        return self.key_index.records() if self.revision == revision else None
-
     @property
     def log_start(self) -> int:
         """The first main revision after the records of the first layout; 0 if there are none."""

@@ -159,7 +159,6 @@ class WriteTxn:
             create_revision, version, old_lease = succession(before, key)
             version += 1
             self.meter.spend(0, len(before))
-            self._store.key_index.changed(key)
             self._keep_version(key, row)
         else:
             self._store.key_index.churn.add(self._main)

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 KEY_RECORDS_MAX: Final = 100_000
 """Maximum number of cached records without values, some 120 bytes each. For clients that request only keys
 repeatedly."""
+KEY_RECORD_BYTES_MAX: Final = 512
+"""Larger ones are not cached, because the cache also keeps those of deleted keys."""
 
 
 class Reads:
@@ -36,7 +38,6 @@ class KeyIndex:
 
     __slots__ = (
         "_idle_count",
-        "_is_shared",
         "_keys",
         "_records",
         "churn",
@@ -54,8 +55,6 @@ class KeyIndex:
         self.predecessors = Predecessors()
         self.reads = Reads()
         self._records: dict[bytes, bytes] = {}
-        self._is_shared = False
-        """Whether copies use the same records, which is right only until a key changes."""
         self._idle_count = 0
         """Number of calls of age() since the records were used."""
         self.frontier: bytes | None = b""
@@ -66,7 +65,7 @@ class KeyIndex:
         return self._keys if self.frontier is None else None
 
     def records(self) -> dict[bytes, bytes]:
-        """Return the records without values of live keys for which they were requested. At most KEY_RECORDS_MAX."""
+        """Return the records without values that were requested, by their rows. At most KEY_RECORDS_MAX."""
         self._idle_count = 0
         return self._records
 
@@ -75,7 +74,7 @@ class KeyIndex:
         self.past_keys.age()
         self._idle_count += 1
         if self._idle_count % IDLE_AGES_MAX == 0:
-            self._records, self._is_shared = {}, False
+            self._records = {}
 
     def copy(self) -> KeyIndex:
         """Return a copy for reading, on any thread. It takes microseconds, because it shares what does not change."""
@@ -83,7 +82,7 @@ class KeyIndex:
         if self.frontier is None:
             copied._keys, copied.frontier = self._keys.copy(), None
         copied.churn, copied.predecessors = self.churn.copy(), self.predecessors.copy()
-        copied.past_keys, copied._records, self._is_shared = self.past_keys, self._records, True
+        copied.past_keys, copied._records = self.past_keys, self._records
         copied.reads = self.reads
         return copied
 
@@ -99,17 +98,8 @@ class KeyIndex:
         """Return the live keys, unless *key* is beyond the frontier."""
         return self._keys if self.frontier is None or key < self.frontier else None
 
-    def changed(self, key: bytes) -> None:
-        """Record that a live key has a new record."""
-        if self._is_shared:
-            self._records, self._is_shared = {}, False
-        elif self._records:
-            self._records.pop(key, None)
-
     def deleted(self, keys: list[bytes]) -> None:
         """Remove sorted *keys* that were deleted."""
-        for key in keys:
-            self.changed(key)
         self._keys.remove_all(keys if self.frontier is None else keys[: bisect_left(keys, self.frontier)])
 
     def forget(self, revision: int) -> None:

@@ -482,3 +482,19 @@ def test_headers_are_encoded_as_protobuf_does(cluster_id: int, member_id: int, m
     for revision, term in [*moments, *moments]:
         expected = ResponseHeader(cluster_id=cluster_id, member_id=member_id, revision=revision, raft_term=term)
         assert headers.encode(revision, term) == PutResponse(header=expected).SerializeToString()
+
+
+def test_cached_keys_are_right_at_each_revision_and_long_ones_are_not_kept():
+    kv, long_key = Fixture(), b"z" * 1000
+
+    def listed(**more):
+        found = kv.range(RangeRequest(key=b"a", range_end=b"\0", keys_only=True, **more)).kvs
+        return [(each.key, each.version, each.lease, each.value) for each in found]
+
+    kv.put(long_key)
+    revision = kv.put(b"a").header.revision
+    before = listed()
+    kv.put(b"a", b"w", LEASE)
+    assert listed() == [(b"a", 2, LEASE, b""), (long_key, 1, 0, b"")] == listed(sort_target="VALUE")[::-1]
+    assert listed(revision=revision) == before == [(b"a", 1, 0, b""), (long_key, 1, 0, b"")]
+    assert max(map(len, kv.store.key_index.records().values())) < 100
