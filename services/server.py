@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.view import View
     from actcd.core.mvcc.watch.streams import StreamId
     from actcd.core.raft.messages import ConfChange
-    from actcd.core.steps import Steps
+    from actcd.core.steps import Client, Steps
     from actcd.core.types import LeaseId, MemberId
     from actcd.net.rpc import Call, Context, Status, Stream
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, TxnRequest
@@ -181,6 +181,9 @@ class Reads(Protocol):
         The view is pinned if they have to pause.  They are cancelled if the call ends.  A read that follows another one
         of the same call must not start *at_once*.  *read* may be called again, to begin anew with a later view.
         """
+
+    def run_steps(self, client: Client, steps: Steps[None], then: Callable[[], None]) -> None:
+        """Run *steps* that read no view, and call *then*, unless *client* has left.  Short ones end at once."""
 
     def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes], size_bytes: int = ...) -> None:
         """Run *job* on another thread, and reply to *call* with its result.  It may raise an EtcdError.

@@ -52,7 +52,7 @@ MODULES: Final = {
     "core/membership": "member_status",
     "core/mvcc": "key_encoding range_reader record record_parts staged_rows store view write_buffer write_txn",
     "core/mvcc/index": "block_list churn key_block key_index past_keys predecessors row_block sorted_keys",
-    "core/mvcc/upkeep": "compaction hashing kept_revisions revision_set",
+    "core/mvcc/upkeep": "compaction hashing kept_revisions rebuild revision_set",
     "core/mvcc/watch": "event frames held history hub large_delivery messages replay streams unsynced watcher_group",
     "core/raft": "candidate election follower lag leader log messages node open_proposals quorum read_index ready"
     " replication retention role tracker",
@@ -60,16 +60,16 @@ MODULES: Final = {
     "core/wire": "tags varint",
     "net": "fair_queue rpc_counters server_state supervision timer_wheel",
     "net/grpcio": "calls completions engine",
-    "net/http1": "chunks parser response",
+    "net/http1": "chunks output parser response",
     "net/http2": "connection flood_protection frame_handler frames grpc_framing grpc_stream grpc_unary headers"
     " http_exchange huffman lifecycle open_stream request stream uploads writer",
     "net/rafthttp": "body messages response stream_codec streams",
     "services": "decode pending_write",
-    "services/gateway": "json_codec",
+    "services/gateway": "json_codec json_steps",
     "services/interceptors": "admission availability request_duration",
     "services/rpc": "kv watch",
     "storage": "gate leveldb leveldb_files leveldb_opening leveldb_reader leveldb_writer",
-    "storage/bbolt": "builder",
+    "storage/bbolt": "builder load reader status",
     "storage/records": "cache cleaning frame log omitted places reader segment",
     "wal": "codec log record segment write_scheduler",
 }

@@ -10,7 +10,9 @@ from collections.abc import Generator
 from heapq import merge
 from io import BytesIO
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+
+from actcd.core.gil import allow_switch
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -29,6 +31,18 @@ _COMPARISONS_PER_ROW: Final = 16
 """Sorting this many items takes about as long as reading a row."""
 _JOINED_STEPS_MAX: Final = 8
 """A single join is the fastest way to copy, and may take this many steps' bytes."""
+
+
+class Client(Protocol):
+    """The call that waits for a job."""
+
+    @property
+    def peer(self) -> str:
+        """The client's address."""
+
+    @property
+    def done(self) -> bool:
+        """Whether the result is no longer needed, which cancels the job."""
 
 
 class Meter:
@@ -57,10 +71,11 @@ class Meter:
 
 
 def finish(steps: Steps[T]) -> T:
-    """Run *steps* without a pause, and return their result."""
+    """Run *steps* to their end, and return their result. Only other threads run between them."""
     while True:
         try:
             next(steps)
+            allow_switch()
         except StopIteration as stop:
             result: T = stop.value
             return result

@@ -29,7 +29,14 @@ class _Transport(selector_events._SelectorSocketTransport):  # type: ignore[name
 
 
 class TlsProtocol(sslproto.SSLProtocol):
-    """asyncio's SSLProtocol, which forgets its application at the end."""
+    """asyncio's SSLProtocol, which forgets its application at the end.
+
+    Its transport has the extra information `encrypted_transport`.
+    """
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._extra["encrypted_transport"] = transport
+        super().connection_made(transport)
 
     def connection_lost(self, exc: BaseException | None) -> None:
         super().connection_lost(exc)

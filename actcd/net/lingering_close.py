@@ -52,6 +52,12 @@ def is_sending(transport: asyncio.Transport) -> bool:
     return False
 
 
+def buffered_bytes(transport: asyncio.Transport) -> int:
+    """Return the bytes that the kernel has not accepted.  A TLS transport alone omits those that it has passed on."""
+    below: asyncio.Transport | None = transport.get_extra_info("encrypted_transport")
+    return transport.get_write_buffer_size() + (0 if below is None else below.get_write_buffer_size())
+
+
 def lingering_close(transport: asyncio.Transport, deadlines: TimerWheel, now: Callable[[], float]) -> None:
     """Send the buffered data and the end of the stream, then close.
 
@@ -78,11 +84,11 @@ class _DelayedClose:
     def __init__(self, transport: asyncio.Transport, deadlines: TimerWheel, now: Callable[[], float]) -> None:
         self._transport = transport
         self._deadlines = deadlines
-        self._left_bytes = transport.get_write_buffer_size()
+        self._left_bytes = buffered_bytes(transport)
         self._wait(now())
 
     def expired(self, now_s: float) -> None:
-        left_bytes, self._left_bytes = self._left_bytes, self._transport.get_write_buffer_size()
+        left_bytes, self._left_bytes = self._left_bytes, buffered_bytes(self._transport)
         if self._left_bytes < left_bytes:
             self._wait(now_s)
         else:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from actcd.actors.runtime.scheduler import READING, Scheduler
 from actcd.core.errors import Canceled, EtcdError
 from actcd.core.mvcc.backend import JobCancelled
 from actcd.net.supervision import Owner, contain, owner, run
@@ -11,7 +12,7 @@ from actcd.net.supervision import Owner, contain, owner, run
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.core.steps import Steps, T
+    from actcd.core.steps import Client, Steps, T
 
 
 def supervised_steps(of: Owner | None, steps: Steps[T]) -> Steps[T]:
@@ -23,6 +24,12 @@ def supervised_steps(of: Owner | None, steps: Steps[T]) -> Steps[T]:
     except Exception as error:  # noqa: BLE001 - the boundary
         contain(of, error)
     raise Canceled
+
+
+def run_for_call(scheduler: Scheduler, client: Client, steps: Steps[None], then: Callable[[], None]) -> None:
+    """Run *steps* like a long read of *client*, and then *then*, for the owner of the running code."""
+    of = owner()
+    scheduler.run(supervised_steps(of, steps), lambda _: None if client.done else run(of, then), READING, client)
 
 
 class WorkerJob:

@@ -9,14 +9,14 @@ job's actor, between its messages.
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.errors import EtcdError, without_traceback
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.core.steps import Steps
+    from actcd.core.steps import Client, Steps
 
 APPLYING: Final = 0
 BEGINNING: Final = 1
@@ -35,18 +35,6 @@ A request needs several turns, and would otherwise wait for the disk in each."""
 
 RUNNING_PER_CLIENT_MAX: Final = 4
 """Maximum number of a client's jobs that share its time. Others wait, because each may build a large response."""
-
-
-class Client(Protocol):
-    """The call that waits for a job."""
-
-    @property
-    def peer(self) -> str:
-        """The client's address."""
-
-    @property
-    def done(self) -> bool:
-        """Whether the result is no longer needed, which cancels the job."""
 
 
 class Share:

@@ -6,6 +6,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.read_index import ROUND_RETRY_S, ReadIndexQueue
+from actcd.actors.runtime.call_jobs import run_for_call
 from actcd.actors.runtime.scheduler import BEGINNING, SLICE_S
 from actcd.actors.serve.long_reads import LongReads, answer
 from actcd.core.errors import EtcdError, MemberBehind, RequestTimeout, TooManyRequests
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.scheduler import Scheduler
     from actcd.actors.serve.options import Workers
     from actcd.core.mvcc.view import View
-    from actcd.core.steps import Steps
+    from actcd.core.steps import Client, Steps
     from actcd.net.rpc import Call, Status
     from actcd.services.interceptors.metering import LoadMeter
     from actcd.services.interceptors.slow_requests import SlowRequests
@@ -98,6 +99,9 @@ class ServerReads:
             self._long.try_later(call, read)  # it may be long, and the deferred reads may be other clients' gets
         else:
             self._long.run(call, read, at_once)
+
+    def run_steps(self, client: Client, steps: Steps[None], then: Callable[[], None]) -> None:
+        run_for_call(self._scheduler, client, steps, then)
 
     def run_in_worker(self, call: ReplyTarget, job: Callable[[], bytes], size_bytes: int = LARGE_JOB_BYTES) -> None:
         if self._jobs_bytes >= JOBS_WAITING_MAX * LARGE_JOB_BYTES:

@@ -8,13 +8,14 @@ clients split the stream by chunks.
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from google.protobuf.message import DecodeError
-
+from actcd.core.steps import finish
 from actcd.net.rpc import OK, Code, Status, message_too_large
 from actcd.override import override
-from actcd.services.gateway.json_codec import encode, string
+from actcd.services.gateway.json_codec import string
+from actcd.services.gateway.json_steps import as_json, json_steps
 from actcd.services.server import ReplyTarget
 
 if TYPE_CHECKING:
@@ -22,9 +23,11 @@ if TYPE_CHECKING:
 
     from google.protobuf.message import Message
 
+    from actcd.core.steps import Steps
     from actcd.net.rpc import HttpRequest, HttpResponder, StreamHandler, StreamMethod
     from actcd.net.rpc_counters import MethodCounters
     from actcd.services.gateway.host import GatewayHost
+    from actcd.services.gateway.lines import Line, Lines
 
 LARGE_BYTES: Final = 64 * 1024
 """Responses of at least this size are encoded by a worker: JSON takes some 20 ns a byte, and more with small keys."""
@@ -141,7 +144,7 @@ class GatewayCall(GatewayContext):
             self._responder.reply(200, FORWARDED, as_json(self._answer, message))
         else:
             self._host.encode(
-                HttpReply(self._responder, FORWARDED), lambda: as_json(self._answer, message), len(message)
+                HttpReply(self._responder, FORWARDED), partial(_convert_on_worker, self._answer, message), len(message)
             )
 
     def fail(self, status: Status) -> None:
@@ -205,13 +208,18 @@ class GatewayStream(GatewayContext):
         timeout_s: float,
         tally: MethodCounters,
         responder: HttpResponder,
-        answer: type[Message],
+        lines: Lines,
         *,
         message_bytes_max: int,
     ) -> None:
         self._message_bytes_max = message_bytes_max
         self._responder = responder
-        self._answer = answer
+        self._host = host
+        self._lines = lines
+        self._unwritten: deque[Line] = deque()
+        self._unwritten_bytes = 0
+        self._owes_drained = False
+        """Whether the handler may have seen unwritten lines among the unsent bytes."""
         self._handler: StreamHandler | None = None
         self._waiting: deque[bytes] = deque()
         self._paused = False
@@ -253,13 +261,36 @@ class GatewayStream(GatewayContext):
         """Whether messages are waiting for delivery."""
         return bool(self._waiting)
 
+    @property
+    def done(self) -> bool:
+        """Whether the response is complete, or the client has left."""
+        return self._responder.done
+
     def send(self, message: bytes) -> None:
-        """Send *message* as one line."""
-        if self._ended is None:
-            self._start(200, FORWARDED)
-            self.tally.sent += 1
-            self.tally.sent_bytes += len(message)
-            self._responder.write(b'{"result":' + as_json(self._answer, message) + b"}\n")
+        """Send *message* as one line.  If its conversion takes long, it counts as unsent meanwhile."""
+        if self._ended is not None:
+            return
+        self._start(200, FORWARDED)
+        self.tally.sent += 1
+        self.tally.sent_bytes += len(message)
+        self._unwritten.append(self._lines.find(message))
+        self._unwritten_bytes += len(message)
+        if len(self._unwritten) == 1:
+            self._host.run_steps(self, self._write_lines(), self._lines_written)
+        self._owes_drained = bool(self._unwritten)
+
+    def _write_lines(self) -> Steps[None]:
+        while self._unwritten:
+            yield  # first, because thousands of streams may get a message in one turn
+            self._responder.write((yield from self._unwritten[0].convert()))
+            self._unwritten_bytes -= len(self._unwritten.popleft().message)
+
+    def _lines_written(self) -> None:
+        owes_drained, self._owes_drained = self._owes_drained, False
+        if self._ended is not None:
+            self._end_response(self._ended)
+        elif owes_drained and not self._responder.unsent_bytes:
+            self._drained()
 
     def finish(self, status: Status = OK) -> None:
         """End the stream; if *status* is not OK, with an error as its last line."""
@@ -268,7 +299,8 @@ class GatewayStream(GatewayContext):
         self._ended = status
         try:
             self._conclude(status)
-            self._end_response(status)
+            if not self._unwritten:
+                self._end_response(status)
         finally:
             self._close_handler(status)
 
@@ -290,7 +322,7 @@ class GatewayStream(GatewayContext):
     @property
     def unsent_bytes(self) -> int:
         """Bytes that the client has not read."""
-        return self._responder.unsent_bytes
+        return self._unwritten_bytes + self._responder.unsent_bytes
 
     def pause_reading(self) -> None:
         self._paused = True
@@ -326,7 +358,7 @@ class GatewayStream(GatewayContext):
             self.on_delivered()
 
     def _drained(self) -> None:
-        if self._handler is not None and self._ended is None:
+        if self._handler is not None and self._ended is None and not self._unwritten:
             self._handler.on_drained()
 
     def _client_left(self) -> None:
@@ -360,12 +392,8 @@ HTTP_PHRASE: Final = {
 }
 
 
-def as_json(kind: type[Message], message: bytes) -> bytes:
-    """Convert a message of a service to JSON."""
-    try:
-        return encode(kind.FromString(message)).encode()
-    except DecodeError as error:
-        raise AssertionError(f"a service has answered with what is no {kind.DESCRIPTOR.full_name}") from error
+def _convert_on_worker(kind: type[Message], message: bytes) -> bytes:
+    return finish(json_steps(kind, message))
 
 
 def _nothing() -> None:

@@ -22,6 +22,7 @@ from actcd.proto.rpc_pb2 import TxnRequest
 from actcd.services.gateway.calls import DEADLINE, GatewayCall, GatewayStream, refuse
 from actcd.services.gateway.json_codec import fill
 from actcd.services.gateway.json_values import JsonFault, values
+from actcd.services.gateway.lines import Lines
 from actcd.services.gateway.open_request import OpenRequest
 from actcd.services.gateway.txn_limits import check_txn_limits
 from actcd.services.gateway.websocket import GatewaySession, token_in_protocols
@@ -155,13 +156,14 @@ TIMEOUT_MIN_S: Final = 1e-6
 class _Route:
     """The RPC of a path."""
 
-    __slots__ = ("answer", "method", "request", "streaming")
+    __slots__ = ("answer", "lines", "method", "request", "streaming")
 
     def __init__(self, service: str, name: str) -> None:
         method = find(lambda pool: pool.FindMethodByName(f"{service}.{name}"))
         self.method = f"/{service}/{name}"
         self.request: type[Message] = GetMessageClass(method.input_type)
         self.answer: type[Message] = GetMessageClass(method.output_type)
+        self.lines = Lines(self.answer)
         self.streaming: bool = method.client_streaming
         """Whether the client sends a stream of messages."""
 
@@ -241,7 +243,7 @@ class Gateway:
             timeout_s,
             tally,
             responder,
-            route.answer,
+            route.lines,
             message_bytes_max=self._message_bytes_max,
         )
 

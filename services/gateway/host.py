@@ -1,4 +1,4 @@
-"""The timers and workers that the JSON gateway gets from its process, which is a member or a proxy."""
+"""The timers, workers and scheduler that the JSON gateway gets from its process, which is a member or a proxy."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from actcd.services.costly import CostlyWork
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from actcd.core.steps import Client, Steps
     from actcd.net.rpc import Context
     from actcd.services.server import EtcdServer, ReadWaiter, ReplyTarget
 
@@ -29,6 +30,9 @@ class GatewayHost(Protocol):
 
     def encode(self, target: ReplyTarget, job: Callable[[], bytes], size_bytes: int) -> None:
         """Run *job*, which encodes a response of *size_bytes*, on a worker."""
+
+    def run_steps(self, client: Client, steps: Steps[None], then: Callable[[], None]) -> None:
+        """Run *steps* on the scheduler, and call *then*, unless *client* has left.  Short ones end at once."""
 
 
 class MemberHost(GatewayHost):
@@ -51,3 +55,7 @@ class MemberHost(GatewayHost):
     @override
     def encode(self, target: ReplyTarget, job: Callable[[], bytes], size_bytes: int) -> None:
         self._node.reads.run_in_worker(target, job, size_bytes)
+
+    @override
+    def run_steps(self, client: Client, steps: Steps[None], then: Callable[[], None]) -> None:
+        self._node.reads.run_steps(client, steps, then)

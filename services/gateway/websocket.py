@@ -116,10 +116,9 @@ class GatewaySession(HttpResponder):
 
     @override
     def write(self, chunk: bytes) -> None:
-        """Send each line of *chunk* as a message."""
+        """Send *chunk*, which is one line, as a message."""
         if self._socket is not None and not self.done:
-            for line in chunk.splitlines():
-                self._socket.send(line)
+            self._socket.send(memoryview(chunk)[:-1] if chunk.endswith(b"\n") else chunk)
 
     @override
     def end(self) -> None:

@@ -215,6 +215,10 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
             view.hold()
             self.jobs.append((call, partial(finish, steps)))
 
+    def run_steps(self, client, steps, then):
+        finish(steps)
+        then()
+
     def run_in_worker(self, call: Any, job: Callable[[], bytes], size_bytes=0) -> None:
         self.jobs.append((call, job))
 

@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING, Final
 from actcd.net import supervision
 from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.fair_queue import READ_AHEAD_BYTES_MAX
+from actcd.net.http1.output import Output
 from actcd.net.http1.parser import Head, HttpFaultError, RequestParser
 from actcd.net.http1.response import Http1Response, encode_head
 from actcd.net.http1.websocket import WebSocket
-from actcd.net.lingering_close import common_name, lingering_close, peer_name
+from actcd.net.lingering_close import common_name, peer_name
 from actcd.net.open_body import OpenBody
 from actcd.net.rpc import HttpRequest
 
@@ -47,10 +48,8 @@ class Http1Connection(SharedBufferProtocol):
         self._parser = RequestParser(limits.http_head_bytes_max, limits.http_body_bytes_max)
         self._response: Http1Response | None = None
         self._open_body: OpenBody | None = None
-        self._out: list[bytes] = []
-        self._flush_scheduled = False
+        self.output = Output(server, transport, self._go_on)
         self._closing = False
-        self._paused = False
         self._reading = True
         self._draining = False
         self._ended = False
@@ -82,10 +81,13 @@ class Http1Connection(SharedBufferProtocol):
 
     def eof_received(self) -> bool:
         """Answer the requests that have arrived completely, then close.  Called by asyncio."""
-        if self._closing or not (self.queued if self._response is None else self._response.allows_eof):
-            return False
-        self._draining = self._ended = True
-        return not self._is_secure  # asyncio cannot keep half of a TLS connection, and would log a warning
+        if not self._closing and (self.queued if self._response is None else self._response.allows_eof):
+            self._draining = self._ended = True
+            if not self._is_secure:  # asyncio cannot keep half of a TLS connection, and would log a warning
+                return True
+        if self._response is None:
+            self.output.flush_all()
+        return False
 
     def close_if_left(self) -> None:
         """End a call that needs its client, if the client has closed its half before the call began."""
@@ -94,12 +96,14 @@ class Http1Connection(SharedBufferProtocol):
 
     def pause_writing(self) -> None:
         """Start no further request while the client does not read its responses.  Called by asyncio."""
-        self._paused = True
+        self.output.pause()
         self._update_reading()
 
     def resume_writing(self) -> None:
         """Continue after pause_writing.  Called by asyncio."""
-        self._paused = False
+        self.output.resume()
+
+    def _go_on(self) -> None:
         if self._response is not None:
             self._response.drained()
         self._advance()
@@ -108,8 +112,7 @@ class Http1Connection(SharedBufferProtocol):
     def connection_lost(self, exc: Exception | None) -> None:
         """Abandon the request in flight.  Called by asyncio."""
         del exc
-        self._end()
-        self._server.unregister(self)
+        self._release()
 
     def expired(self, now_s: float) -> None:
         """Close the connection: the next request did not arrive, or was not complete, in time."""
@@ -134,43 +137,20 @@ class Http1Connection(SharedBufferProtocol):
         """Send the responses so far, then close."""
         if self._closing:
             return
-        self.flush()
         self._end()
         self._update_reading()
-        lingering_close(self._transport, self._server.deadlines, self._server.now)
+        self.output.close()
 
     def abort(self) -> None:
         self._transport.abort()
 
     def flush(self) -> None:
-        """Write the collected responses."""
-        self._flush_scheduled = False
-        if self._out:
-            chunk = b"".join(self._out)
-            self._out.clear()
-            if not self._transport.is_closing():
-                self._transport.write(chunk)
-
-    @property
-    def unsent_bytes(self) -> int:
-        """Response bytes that the socket has not accepted; 0 unless writing is paused.
-
-        Below the transport's limit asyncio sends the rest without a callback, and a caller that waits for one would
-        wait forever.
-        """
-        return self._transport.get_write_buffer_size() + sum(map(len, self._out)) if self._paused else 0
+        self.output.flush()
 
     @property
     def is_request_open(self) -> bool:
         """Whether the request in flight has not ended.  A response that ends before it is the connection's last."""
         return self._parser.in_body
-
-    def send(self, piece: bytes) -> None:
-        """Append a piece of the response to the output, which is written at the end of this turn of the event loop."""
-        self._out.append(piece)
-        if not self._flush_scheduled:
-            self._flush_scheduled = True
-            self._server.flush_later(self)
 
     def answered(self, *, keep_alive: bool) -> None:
         """End the request in flight.
@@ -190,9 +170,8 @@ class Http1Connection(SharedBufferProtocol):
     ) -> WebSocket:
         """Hand the connection over to a new WebSocket, after the 101 response."""
         self._response = None
-        self.flush()
-        self._end()
-        self._server.unregister(self)
+        self.output.flush_all()
+        self._release()
         websocket = WebSocket(self._server, on_message, on_drained, on_closed)
         self._transport.set_protocol(websocket)
         websocket.connection_made(self._transport)
@@ -207,7 +186,7 @@ class Http1Connection(SharedBufferProtocol):
         """Parse the next request as far as it has arrived; when it is complete, start serving it."""
         if self._open_body is not None:
             self._read_open_body(self._open_body)
-        if self._closing or self._response is not None or self._paused:
+        if self._closing or self._response is not None or self.output.is_full:
             return
         if self._transport.is_closing():  # asyncio may be about to notify this protocol, and not one that takes over
             return
@@ -223,7 +202,7 @@ class Http1Connection(SharedBufferProtocol):
             return
         if self._parser.expects_continue:
             self._parser.expects_continue = False
-            self.send(_CONTINUE)
+            self.output.send(_CONTINUE)
         head = self._parser.next_head() if self._parser.in_chunks else None
         if head is not None and head.path in self._server.limits.http_stream_paths:
             body = self._open_body = OpenBody(self._server.limits.http_body_bytes_max, self._read_on)
@@ -266,10 +245,9 @@ class Http1Connection(SharedBufferProtocol):
         if protocol is None:
             return False
         if self._parser.expects_continue:
-            self._out.append(_CONTINUE)
-        self.flush()
-        self._end()
-        self._server.unregister(self)
+            self.output.send(_CONTINUE)
+        self.output.flush_all()
+        self._release()
         self._transport.set_protocol(protocol)
         protocol.connection_made(self._transport)
         rest = self._parser.take_rest()
@@ -305,13 +283,13 @@ class Http1Connection(SharedBufferProtocol):
         body = fault.text.encode()
         kind = [("content-type", "text/plain; charset=utf-8")] if body else []
         headers = [*kind, ("connection", "close"), ("content-length", str(len(body)))]
-        self.send(encode_head(fault.status, headers) + body)
+        self.output.send(encode_head(fault.status, headers) + body)
         self.close()
 
     def _update_reading(self) -> None:
         """Read from the socket unless responses pile up or enough of the next requests is buffered."""
         ahead = (self.queued or self._response is not None) and self._parser.buffered_bytes > READ_AHEAD_BYTES_MAX
-        reading = self._closing or not (self._paused or ahead)
+        reading = self._closing or not (self.output.is_full or ahead)
         if reading != self._reading:
             self._reading = reading
             if reading:
@@ -334,6 +312,12 @@ class Http1Connection(SharedBufferProtocol):
         if self._open_body is not None:
             self._open_body.close()
             self._open_body = None
+
+    def _release(self) -> None:
+        """Give up the transport, which is lost or gets another protocol."""
+        self._end()
+        self.output.release()
+        self._server.unregister(self)
 
     def _end(self) -> None:
         self._closing = True

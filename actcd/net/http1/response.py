@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.net import supervision
 from actcd.net.http1.chunks import LAST_CHUNK
-from actcd.net.http1.chunks import chunk as encode_chunk
 from actcd.net.http1.status_lines import PHRASES
 from actcd.net.http_date import dated
 from actcd.net.rpc import CRASHED_BODY, CRASHED_HEADERS
@@ -33,6 +32,7 @@ class Http1Response:
     def __init__(self, connection: Http1Connection, head: Head) -> None:
         self.done = False
         self._connection = connection
+        self._output = connection.output
         self._head = head
         self._started = False
         self._chunked = head.version != "1.0"
@@ -77,7 +77,7 @@ class Http1Response:
 
     @property
     def unsent_bytes(self) -> int:
-        return 0 if self.done else self._connection.unsent_bytes
+        return 0 if self.done else self._output.unsent_bytes
 
     def reply(self, status: int, headers: Sequence[tuple[str, str]], body: bytes) -> None:
         if self.done or self._started:
@@ -86,9 +86,9 @@ class Http1Response:
             self._head.keep_alive = False
         bare = status in _WITHOUT_BODY
         length = () if bare else (("content-length", str(len(body))),)
-        self._connection.send(encode_head(status, [*headers, *length, *self._connection_header()], self._head.version))
+        self._output.send(encode_head(status, [*headers, *length, *self._connection_header()], self._head.version))
         if not bare and self._head.method != "HEAD":
-            self._connection.send(body)
+            self._output.send(body)
         self._finish()
 
     def start(self, status: int, headers: Sequence[tuple[str, str]]) -> None:
@@ -101,19 +101,22 @@ class Http1Response:
         else:
             self._head.keep_alive = False
             framing = self._connection_header()
-        self._connection.send(encode_head(status, [*headers, *framing], self._head.version))
+        self._output.send(encode_head(status, [*headers, *framing], self._head.version))
 
     def write(self, chunk: bytes) -> None:
         """Send one chunk.  Empty chunks are skipped, because they would end the response."""
         if self.done or not self._started or not chunk or self._head.method == "HEAD":
             return
-        self._connection.send(encode_chunk(chunk) if self._chunked else chunk)
+        for data in (
+            (b"%x\r\n" % len(chunk), chunk, b"\r\n") if self._chunked else (chunk,)
+        ):  # it may be too large to copy
+            self._output.send(data)
 
     def end(self) -> None:
         if self.done or not self._started:
             return
         if self._chunked and self._head.method != "HEAD":
-            self._connection.send(LAST_CHUNK)
+            self._output.send(LAST_CHUNK)
         self._finish()
 
     def upgrade(
@@ -127,7 +130,7 @@ class Http1Response:
         if self.done or self._started:
             return None
         self.done = True
-        self._connection.send(encode_head(HTTPStatus.SWITCHING_PROTOCOLS, headers))
+        self._output.send(encode_head(HTTPStatus.SWITCHING_PROTOCOLS, headers))
         return self._connection.become_websocket(on_message, on_drained, on_closed)
 
     def _connection_header(self) -> tuple[tuple[str, str], ...]:

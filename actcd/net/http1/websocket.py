@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.net import supervision
 from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.fair_queue import PIECE_BYTES, READ_AHEAD_BYTES_MAX
-from actcd.net.lingering_close import lingering_close, peer_name
+from actcd.net.http1.output import Output
+from actcd.net.lingering_close import peer_name
 from actcd.net.rpc import CRASHED
 from actcd.override import override
 
@@ -69,16 +70,13 @@ def accepted(key: str) -> str | None:
     return b64encode(sha1(key.encode() + _GUID, usedforsecurity=False).digest()).decode()
 
 
-def frame(kind: int, payload: bytes) -> bytes:
-    """Encode one whole message as the server sends it."""
-    size = len(payload)
-    if size < 126:
-        head = bytes((0x80 | kind, size))
-    elif size < 1 << 16:
-        head = bytes((0x80 | kind, 126)) + size.to_bytes(2, "big")
-    else:
-        head = bytes((0x80 | kind, 127)) + size.to_bytes(8, "big")
-    return head + payload
+def frame_head(kind: int, size_bytes: int) -> bytes:
+    """Encode the head of one whole message as the server sends it."""
+    if size_bytes < 126:
+        return bytes((0x80 | kind, size_bytes))
+    if size_bytes < 1 << 16:
+        return bytes((0x80 | kind, 126)) + size_bytes.to_bytes(2, "big")
+    return bytes((0x80 | kind, 127)) + size_bytes.to_bytes(8, "big")
 
 
 class Message(NamedTuple):
@@ -182,19 +180,18 @@ class WebSocket(SharedBufferProtocol):
         self._accepting = True
         """Whether the session accepts messages; false between pause_reading and resume_reading."""
         self._closed = False
-        self._paused = False
+        self._output: Output
         self._closed_notified = False
 
     # -- called by the session -----------------------------------------------------------------------------------------
 
-    def send(self, text: bytes) -> None:
-        if not self._closed and self._transport is not None:
-            self._transport.write(frame(TEXT, text))
+    def send(self, text: bytes | memoryview) -> None:
+        if not self._closed:
+            self._send(TEXT, text)
 
     @property
     def unsent_bytes(self) -> int:
-        """Bytes that the socket has not accepted; 0 unless writing is paused (see Http1Connection.unsent_bytes)."""
-        return self._transport.get_write_buffer_size() if self._paused and self._transport is not None else 0
+        return self._output.unsent_bytes
 
     def finish(self, code: int = NORMAL, reason: str = "") -> None:
         """Close the connection after everything that was sent so far."""
@@ -203,8 +200,9 @@ class WebSocket(SharedBufferProtocol):
         self._closed = True
         # The reason has to fit into a control frame.
         payload = code.to_bytes(2, "big") + reason.encode()[: _CONTROL_BYTES_MAX - 2]
-        self._transport.write(frame(CLOSE, payload))
-        lingering_close(self._transport, self._server.deadlines, self._server.now)
+        self._send(CLOSE, payload)
+        self._transport.resume_reading()  # with unread input, the close would reset the connection
+        self._output.close()
 
     def pause_reading(self) -> None:
         """Accept no further message until resume_reading."""
@@ -220,7 +218,7 @@ class WebSocket(SharedBufferProtocol):
     # -- called by the listener ----------------------------------------------------------------------------------------
 
     def flush(self) -> None:
-        """Do nothing: messages are written immediately."""
+        self._output.flush()
 
     def drain(self) -> None:
         """Do nothing: the session ends with its stream."""
@@ -239,6 +237,7 @@ class WebSocket(SharedBufferProtocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport), transport
         self._transport = transport
+        self._output = Output(self._server, transport, self._drained)
         self._server.register(self)
 
     @override
@@ -267,29 +266,37 @@ class WebSocket(SharedBufferProtocol):
 
     @override
     def eof_received(self) -> bool:
+        self._output.flush_all()
         return False
 
     @override
     def pause_writing(self) -> None:
-        self._paused = True
+        self._output.pause()
 
     @override
     def resume_writing(self) -> None:
-        self._paused = False
-        if not self._closed:
-            supervision.run(self._crash, self._on_drained)
+        self._output.resume()
 
     @override
     def connection_lost(self, exc: Exception | None) -> None:
         del exc
         self._closed = True
         self._notify_closed()
+        self._output.release()
         self._server.unregister(self)
+
+    def _send(self, kind: int, payload: bytes | memoryview) -> None:
+        self._output.send(frame_head(kind, len(payload)))
+        self._output.send(payload)
+
+    def _drained(self) -> None:
+        self._update_reading()
+        supervision.run(self._crash, self._on_drained)
 
     def _update_reading(self) -> None:
         if self._closed or self._transport is None:
             return
-        if self._accepting and len(self._unread) <= READ_AHEAD_BYTES_MAX:
+        if self._accepting and len(self._unread) <= READ_AHEAD_BYTES_MAX and not self._output.is_full:
             self._transport.resume_reading()
         else:
             self._transport.pause_reading()
@@ -298,8 +305,7 @@ class WebSocket(SharedBufferProtocol):
         if message.kind in {TEXT, BINARY}:
             supervision.run(self._crash, self._on_message, message.payload)
         elif message.kind == PING:
-            assert self._transport is not None, "not connected"
-            self._transport.write(frame(PONG, message.payload))
+            self._send(PONG, message.payload)
         elif message.kind == CLOSE:
             self.finish(int.from_bytes(message.payload[:2], "big") or NORMAL)
             self._notify_closed()

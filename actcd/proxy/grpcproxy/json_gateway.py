@@ -9,6 +9,7 @@ import asyncio
 import sys
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from actcd.actors.runtime.call_jobs import run_for_call
 from actcd.core.errors import TooManyRequests
 from actcd.net import supervision
 from actcd.override import override
@@ -18,6 +19,8 @@ from actcd.services.gateway.host import GatewayHost
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from actcd.actors.runtime.scheduler import Scheduler
+    from actcd.core.steps import Client, Steps
     from actcd.net.rpc import Context
     from actcd.proxy.grpcproxy.http_handlers import Probes
     from actcd.services.server import ReadWaiter, ReplyTarget
@@ -31,7 +34,8 @@ JOBS_MAX: Final = 1000
 class ProxyHost(GatewayHost):
     """Belongs to ProxyServerActor."""
 
-    def __init__(self, actor: Probes) -> None:
+    def __init__(self, actor: Probes, scheduler: Scheduler) -> None:
+        self._scheduler = scheduler
         self._actor = actor
 
     @property
@@ -51,6 +55,10 @@ class ProxyHost(GatewayHost):
     @override
     def encode(self, target: ReplyTarget, job: Callable[[], bytes], size_bytes: int) -> None:
         self._run(target, job, target.reply)
+
+    @override
+    def run_steps(self, client: Client, steps: Steps[None], then: Callable[[], None]) -> None:
+        run_for_call(self._scheduler, client, steps, then)
 
     def _run(self, waiter: ReadWaiter | ReplyTarget, job: Callable[[], object], then: Callable[[Any], None]) -> None:
         """Run *job* and then *then*, unless the client has left."""

@@ -176,7 +176,8 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         self._routes = self._long_running.followed(self._make_routes())
         http: HttpHandler = ProxyPages(self, self._settings).handle
         if (options := self._settings.http) is not None:
-            gateway = Gateway(ProxyHost(self), self._routes, options.message_bytes_max) if options.gateway else None
+            host = ProxyHost(self, self._dispatcher.scheduler)
+            gateway = Gateway(host, self._routes, options.message_bytes_max) if options.gateway else None
             http = partial(route, options, gateway, http)
         self._engine = self._make_engine(self._routes, http)
 

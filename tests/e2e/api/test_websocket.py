@@ -34,7 +34,7 @@ class Socket:
 
     def __init__(self, connection: socket.socket) -> None:
         self._connection = connection
-        self._buffer = b""
+        self._buffer = bytearray()
 
     def shake(self, path: str, **headers: str) -> tuple[int, dict[str, str]]:
         """Request the upgrade. Returns status and headers of the response."""
@@ -81,7 +81,7 @@ class Socket:
         while len(self._buffer) < count:
             self._more()
         taken, self._buffer = self._buffer[:count], self._buffer[count:]
-        return taken
+        return bytes(taken)
 
     def _more(self) -> None:
         piece = self._connection.recv(65536)

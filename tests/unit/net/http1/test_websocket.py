@@ -17,7 +17,7 @@ from actcd.net.http1.websocket import (
     Message,
     SocketFault,
     accepted,
-    frame,
+    frame_head,
     unmasked,
     wants_websocket,
 )
@@ -25,7 +25,7 @@ from actcd.net.http1.websocket import (
 
 def masked(kind: int, payload: bytes, *, last: bool = True, mask: bytes = b"\x01\x02\x03\x04") -> bytes:
     """Encode a frame as a client does: like the server's, and masked."""
-    plain = bytearray(frame(kind, payload))
+    plain = bytearray(frame_head(kind, len(payload)) + payload)
     head = plain[: len(plain) - len(payload)]
     head[0] = head[0] if last else head[0] & 0x7F
     head[1] |= 0x80
@@ -66,7 +66,7 @@ def test_any_bytes_are_messages_or_errors(data: bytes) -> None:
 @pytest.mark.parametrize(
     ("wire", "code"),
     [
-        (frame(TEXT, b"a"), PROTOCOL_ERROR),
+        (frame_head(TEXT, 1) + b"a", PROTOCOL_ERROR),
         (b"\xc1\x80abcd", PROTOCOL_ERROR),
         (masked(3, b"a"), PROTOCOL_ERROR),
         (masked(0, b"a"), PROTOCOL_ERROR),

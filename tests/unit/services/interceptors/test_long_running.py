@@ -11,6 +11,7 @@ from actcd.net.http2 import frames
 from actcd.net.rpc import OK, Code, HttpRequest, Limits, Routes, Status
 from actcd.proto.rpc_pb2 import WatchResponse
 from actcd.services.gateway.calls import GatewayStream
+from actcd.services.gateway.lines import Lines
 from actcd.services.interceptors.long_running import LONG_RUNNING_METHODS, LongRunningStreams
 from actcd.services.routes import client_routes
 from tests.support.fake_node import FakeNode
@@ -205,7 +206,7 @@ def test_a_stream_of_the_gateway_is_forgotten_however_it_ends(way: str) -> None:
         0.0,
         tally,
         web,
-        WatchResponse,
+        Lines(WatchResponse),
         message_bytes_max=100,
     )
     stream.open(method, [b"message"], live=True)
