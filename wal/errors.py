@@ -33,6 +33,7 @@ class SnapshotNotFound(WalError):
         super().__init__(f"wal: snapshot not found: index {index}, term {term}: {reason}")
         self.index = index
         self.term = term
+        self.reason = reason
 
 
 class DiskFull(WalError):

@@ -160,7 +160,7 @@ class WriteAheadLog:
             opened.callback(file.close)
             file.lock()
             reserve(file, segment_size_bytes, fs.free_bytes(folder))
-            segment = Segment(file, name, Position(0, 0))
+            segment = Segment(file, folder, name, Position(0, 0))
             _write_head(segment, metadata, NO_HARD_STATE)
             segment.write(*frame_record(SNAPSHOT, snapshot, segment.end.crc))
             frames, crc = frame_entries(entries, segment.end.crc)
@@ -204,7 +204,7 @@ class WriteAheadLog:
         try:
             names = segment_names(folder, fs)
             names = names[first_needed(names, index, term) :]
-            expect_consecutive(names)
+            expect_consecutive(folder, names)
             segments, replay = _read_segments(folder, fs, names, replayer, segment_size_bytes, check)
             for each in (folder, folder.parent):
                 fs.fsync_folder(each)
@@ -358,7 +358,7 @@ class WriteAheadLog:
             except FileNotFoundError:
                 continue
             except OSError as error:
-                raise WalFailed(path.name, str(error)) from error
+                raise WalFailed(str(path), str(error)) from error
 
     def close(self) -> None:
         """Sync everything unless the log has failed, and close all files."""
@@ -387,7 +387,7 @@ class WriteAheadLog:
         """Continue in a new segment. The old one is durable before the new one gets its name."""
         name = SegmentName(self._tail.name.sequence + 1, Index(self._saved.last_index + 1))
         file = self._spare.prepare()
-        segment = Segment(file, name, Position(0, self._tail.end.crc))
+        segment = Segment(file, self._folder, name, Position(0, self._tail.end.crc))
         try:
             _write_head(segment, self._metadata, self._saved.hard_state)
             segment.sync()
@@ -407,7 +407,7 @@ class WriteAheadLog:
         try:
             self._fs.fsync_folder(self._folder)
         except OSError as error:
-            raise failure(str(self._tail.name), error) from error
+            raise failure(self._tail.path, error) from error
         self._is_name_durable = True
 
 
@@ -430,8 +430,8 @@ def _read_segments(
         segments = []
         for name, file in zip(names, files, strict=True):
             data = read_written(file)
-            end = replayer.read(str(name), data, is_last=name is names[-1])
-            segments.append(Segment(file, name, end))
+            end = replayer.read(str(folder / str(name)), data, is_last=name is names[-1])
+            segments.append(Segment(file, folder, name, end))
         replay = replayer.finish()
         if check is not None:
             check(replay)

@@ -65,7 +65,11 @@ def recover(
         # The latest file is usually valid. Finding that out beforehand would read the segments twice.
         recovered = open_at(snapshots.newest(), if_committed=True)
     except (SnapshotNotFound, WalCorrupt):
-        recovered = open_at(snapshots.newest(valid_snapshots(folder, fs)))
+        try:
+            recovered = open_at(snapshots.newest(valid_snapshots(folder, fs)))
+        except SnapshotNotFound as error:
+            reason = f"{error.reason}, so a file in {folder} or {snapshots.folder} is damaged or missing"
+            raise SnapshotNotFound(error.index, error.term, reason) from error
     with ExitStack() as opened:
         opened.callback(recovered.log.close)
         snapshots.set_damaged_aside()

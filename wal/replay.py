@@ -6,6 +6,7 @@ docs/internals/wal-format.md.
 
 from __future__ import annotations
 
+from pathlib import PurePath
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.raft.messages import Entry, EntryType, HardState
@@ -101,12 +102,12 @@ class Replayer:
             # A segment is renamed only after its head is synced, so a crash cannot have torn the head.
             if not is_last or head < 2:
                 raise
-            self.torn = TornTail(name, reader.offset, len(data) - reader.offset)
+            self.torn = TornTail(PurePath(name).name, reader.offset, len(data) - reader.offset)
         else:
             if head < 2:
                 raise WalCorrupt(name, reader.offset, expected="a segment's head", found="the end of the file")
             if is_last and not _is_zero(data, reader.offset):
-                self.torn = TornTail(name, reader.offset, len(data.rstrip(b"\0")) - reader.offset)
+                self.torn = TornTail(PurePath(name).name, reader.offset, len(data.rstrip(b"\0")) - reader.offset)
         assert reader.crc is not None
         self._crc = reader.crc
         return Position(reader.offset, reader.crc)

@@ -49,12 +49,15 @@ def segment_names(folder: Path, fs: FileSystem) -> list[SegmentName]:
     return [SegmentName(int(match[1], 16), Index(int(match[2], 16))) for match in matches if match]
 
 
-def expect_consecutive(names: list[SegmentName]) -> None:
+def expect_consecutive(folder: Path, names: list[SegmentName]) -> None:
     """Raise WalCorrupt if a segment is missing between two others."""
     for before, name in pairwise(names):
         if name.sequence != before.sequence + 1:
             raise WalCorrupt(
-                str(name), 0, expected=f"segment {before.sequence + 1:016x}", found=f"segment {name.sequence:016x}"
+                str(folder / str(name)),
+                0,
+                expected=f"segment {before.sequence + 1:016x}",
+                found=f"segment {name.sequence:016x}",
             )
 
 
@@ -72,7 +75,8 @@ class Segment:
     DiskFull is raised. Any other failure raises WalFailed, after which the segment must not be used.
     """
 
-    def __init__(self, file: File, name: SegmentName, end: Position) -> None:
+    def __init__(self, file: File, folder: Path, name: SegmentName, end: Position) -> None:
+        self.path = str(folder / str(name))
         self.name = name
         self.end = end
         self._file = file
@@ -124,7 +128,7 @@ class Segment:
             self._file.truncate(self.end.offset)
             self._file.fdatasync()
         except OSError as error:
-            raise failure(str(self.name), error) from error
+            raise failure(self.path, error) from error
 
     def close(self) -> None:
         """Close the file and release its lock."""
@@ -133,15 +137,15 @@ class Segment:
     def _taken_back(self, end: Position, error: OSError) -> DiskFull | WalFailed:
         """Truncate the file to *end*, and return the exception to raise for *error*."""
         if error.errno not in DISK_FULL_ERRNOS:
-            return WalFailed(str(self.name), str(error))
+            return WalFailed(self.path, str(error))
         self.end = end
         try:
             self._file.truncate(end.offset)
         except OSError as second:
             if second.errno not in DISK_FULL_ERRNOS:
-                return WalFailed(str(self.name), str(second))
+                return WalFailed(self.path, str(second))
             self._has_remains = True
-        return DiskFull(str(self.name))
+        return DiskFull(self.path)
 
 
 def reserve(file: File, size: int, free_bytes: int) -> None:
@@ -215,7 +219,7 @@ class FilePipeline:
             try:
                 self._fs.rename(self.path, self._folder / str(name))
             except OSError as error:
-                raise failure(str(name), error) from error
+                raise failure(str(self.path), error) from error
             self._file = None
             self._count += 1
 

@@ -40,7 +40,7 @@ class Snapshotter:
     """The snapshot files in *folder*. `purge` keeps the latest *max_snapshots*, or all for 0."""
 
     def __init__(self, folder: Path, fs: FileSystem, max_snapshots: int) -> None:
-        self._folder = folder
+        self.folder = folder
         self._fs = fs
         self._max_snapshots = max_snapshots
         self._damaged: set[Path] = set()
@@ -49,13 +49,13 @@ class Snapshotter:
         """Write the snapshot's file durably and atomically. Raises DiskFull or WalFailed."""
         content = encode_snapshot(snapshot)
         name = _SnapshotName(snapshot.metadata.term, snapshot.metadata.index)
-        unfinished = self._folder / _UNFINISHED
+        unfinished = self.folder / _UNFINISHED
         try:
             self._write(unfinished, encode_snapshot_file(content, checksum(content)))
-            self._fs.rename(unfinished, self._folder / str(name))
-            self._fs.fsync_folder(self._folder)
+            self._fs.rename(unfinished, self.folder / str(name))
+            self._fs.fsync_folder(self.folder)
         except OSError as error:
-            raise failure(str(self._folder / str(name)), error) from error
+            raise failure(str(self.folder / str(name)), error) from error
 
     def newest(self, valid: AbstractSet[tuple[Index, Term]] | None = None) -> Snapshot | None:
         """Return the latest readable snapshot, or None. *valid* limits the choice to these pairs of index and term.
@@ -65,7 +65,7 @@ class Snapshotter:
         for name in reversed(self._names()):
             if valid is not None and (name.snapshot_index, name.term) not in valid:
                 continue
-            path = self._folder / str(name)
+            path = self.folder / str(name)
             try:
                 snapshot = self._read(path, name)
             except OSError as error:
@@ -105,24 +105,24 @@ class Snapshotter:
         if newer:
             self._remove(newer)
             try:
-                self._fs.fsync_folder(self._folder)
+                self._fs.fsync_folder(self.folder)
             except OSError as error:
-                raise WalFailed(str(self._folder), str(error)) from error
+                raise WalFailed(str(self.folder), str(error)) from error
 
     def clear_unfinished(self) -> None:
         """Delete files that an earlier process did not finish, including received snapshots. Raises WalFailed."""
-        self._remove([name for name in self._fs.list(self._folder) if name.startswith(_UNFINISHED_PREFIX)])
+        self._remove([name for name in self._fs.list(self.folder) if name.startswith(_UNFINISHED_PREFIX)])
 
     def _remove(self, names: list[str]) -> None:
         for name in names:
-            path = self._folder / name
+            path = self.folder / name
             try:
                 self._fs.remove(path)
             except OSError as error:
                 raise WalFailed(str(path), str(error)) from error
 
     def _names(self) -> list[_SnapshotName]:
-        matches = (_NAME.fullmatch(name) for name in self._fs.list(self._folder))
+        matches = (_NAME.fullmatch(name) for name in self._fs.list(self.folder))
         return [_SnapshotName(Term(int(match[1], 16)), Index(int(match[2], 16))) for match in matches if match]
 
     def _write(self, path: Path, data: bytes) -> None:

@@ -142,8 +142,8 @@ class Scenario:
         if process.poll() not in {None, 0, -signal.SIGKILL, -signal.SIGTERM}:
             assert process.returncode > 0, f"CRASH: {process.error}"
             assert "Traceback" not in process.output, f"CRASH: {process.error}"
-            causes = (str(self.lab.folder), ".wal ", "is not in the archive")  # a deleted segment has no name
-            assert any(each in f"{process.error} " for each in causes), f"VAGUE: {process.error}"
+            causes = (str(self.lab.folder), "is not in the archive")  # a deleted segment has no name
+            assert any(each in process.error for each in causes), f"VAGUE: {process.error}"
 
     def expect_data(self, member, history=None):
         history = history or self.history

@@ -66,8 +66,8 @@ def records(
     crc = None
     done_bytes = 0
     for name in names:
-        data = read_file(folder / str(name))
-        reader = RecordReader(str(name), data, crc)
+        data = read_file(path := folder / str(name))
+        reader = RecordReader(str(path), data, crc)
         try:
             while (record := reader.next()) is not None:
                 yield name, record
@@ -107,7 +107,7 @@ def _dump(given: Invocation) -> None:
     names = segment_names(folder, PosixFileSystem())
     if not names:
         raise NotUsable(f"{folder} contains no log: the names of its files end with .wal")
-    expect_consecutive(names)
+    expect_consecutive(folder, names)
     log = Log()
     failure: WalCorrupt | None = None
 

@@ -23,7 +23,7 @@ def test_the_last_response_reaches_a_client_that_pauses(tmp_path):
         door = Door(port := reserved.getsockname()[1], issued)
         urls = f"http://{server.endpoint},https://127.0.0.1:{port}"
         files = {"cert-file": str(issued.pem), "key-file": str(issued.key)}
-        server.settings = {"listen-client-urls": urls, "engine": "native", **files}
+        server.settings = {"listen-client-urls": urls, "engine": "native", "client-transport-security": files}
         with running(server):
             prepare(server, Load("", None, 0, keys=(20, 300_000)))
             limits = range(1, 21)

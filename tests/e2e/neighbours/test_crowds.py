@@ -49,7 +49,7 @@ def test_a_crowd_at_actcd_costs_no_lease_and_no_election(tmp_path, stack, load, 
     authority, port = Authority(tmp_path / "pki"), stack.enter_context(reserve_port()).getsockname()[1]
     issued, url = authority.issue("both"), f"{scheme}://127.0.0.1:{port}"
     files = {"trusted-ca-file": authority.pem, "key-file": issued.key, "cert-file": issued.pem}
-    tls = {f"{'peer-' * (place == 'peer')}{name}": str(path) for name, path in files.items() if scheme == "https"}
+    tls = {name: str(path) for name, path in files.items() if scheme == "https"}
     cluster = stack.enter_context(closing(Cluster(tmp_path, proxied=False)))
     cluster.found(3)
     leader = cluster.leader()
@@ -57,8 +57,8 @@ def test_a_crowd_at_actcd_costs_no_lease_and_no_election(tmp_path, stack, load, 
         settings = {"initial-cluster": leader.settings["initial-cluster"], "listen-client-urls": url, **tls}
         stack.enter_context(closing(OldProxy(leader.program, tmp_path / "proxy", settings))).launch()
     else:
-        name = f"listen-{place}-urls"
-        leader.settings = {**leader.settings, **tls, name: f"{leader.config().get(name, '')},{url}".lstrip(",")}
+        name, section = f"listen-{place}-urls", f"{'peer' if place == 'peer' else 'client'}-transport-security"
+        leader.settings = {**leader.settings, section: tls, name: f"{leader.config().get(name, '')},{url}".lstrip(",")}
         leader.stop()
         cluster.restart(leader)
         make_leader(cluster, leader)

@@ -593,7 +593,7 @@ def test_a_segment_that_ends_early_is_noticed_in_the_next() -> None:
     replace(fs, FIRST_NAME, content(fs, FIRST_NAME)[: offsets[-1]])
     with pytest.raises(WalCorrupt, match="handed on") as caught:
         reopened(fs)
-    assert (caught.value.file, caught.value.offset) == (names[1], 0)
+    assert (caught.value.file, caught.value.offset) == (str(FOLDER / names[1]), 0)
 
 
 @pytest.mark.parametrize("size", [0, 8, 16, 20, 40])
