@@ -9,6 +9,7 @@ import json
 import re
 import sys
 from base64 import b64encode
+from binascii import hexlify
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from google.protobuf.message import Message
@@ -151,8 +152,10 @@ def _pair(kv: KeyValue, options: PrintOptions) -> Iterator[Line]:
     yield _escaped(kv.value) if options.in_hex else kv.value
 
 
-def _escaped(value: bytes) -> str:
-    return f" {value.hex(' ')}".replace(" ", "\\x") if value else ""
+def _escaped(value: bytes) -> bytes:
+    digits, text = hexlify(value), bytearray(rb"\x00") * len(value)
+    text[2::4], text[3::4] = digits[::2], digits[1::2]
+    return bytes(text)
 
 
 def _time_to_live(answer: rpc_pb2.LeaseTimeToLiveResponse, options: PrintOptions) -> bytes:
