@@ -1,10 +1,12 @@
 """Proxies as processes, actcd's and etcd's, in front of the harness's servers."""
 
+import json
 import signal
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from http import HTTPStatus
+from http.client import HTTPConnection
 from pathlib import Path
 from typing import ClassVar
 
@@ -74,3 +76,22 @@ def proxying(program: Program, directory: Path, servers: Sequence[Server], *flag
         yield proxy
     finally:
         proxy.close()
+
+
+class OldProxy(Server):
+    http_port = Server.client_port
+
+    def arguments(self):
+        flags = {"proxy": "on", "listen-client-urls": f"http://{self.endpoint}", **self.settings}
+        return [f"--{name}={value}" for name, value in flags.items()]
+
+    @contextmanager
+    def posting(self, path, body, **headers):
+        with closing(HTTPConnection(self.endpoint, timeout=30)) as connection:
+            connection.request("POST", f"/v3/{path}", json.dumps(body), headers)
+            with connection.getresponse() as response:
+                yield response
+
+    def post(self, path, body, **headers):
+        with self.posting(path, body, **headers) as response:
+            return response.status, response.read()

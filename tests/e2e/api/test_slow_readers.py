@@ -9,8 +9,7 @@ from actcd.net.lingering_close import LINGER_S
 from actcd.net.ports import reserve_port
 from tests.e2e.harness import Server, actcd, running
 from tests.e2e.neighbours.crowds import Door, prefix
-from tests.e2e.neighbours.loads import Load
-from tests.e2e.neighbours.test_neighbours import prepare
+from tests.e2e.neighbours.loads import Load, prepare
 from tests.support.pki import Authority
 
 pytestmark = pytest.mark.e2e

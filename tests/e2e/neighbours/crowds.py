@@ -10,8 +10,8 @@ from functools import cached_property
 from http.client import HTTPConnection
 
 from actcd.daemon.process.rlimit import raise_limit_to
-from tests.e2e.api.test_websocket import Socket
 from tests.e2e.neighbours.clients import PATIENCE_S
+from tests.e2e.web_socket import Socket
 
 KEYS_COUNT = 100_000
 FLEET_COUNT = 4000
@@ -34,9 +34,9 @@ class Door:
         context.load_cert_chain(self.certificate.pem, self.certificate.key)
         return context
 
-    def connect(self, *, shakes_hands=True):
+    def connect(self):
         plain = socket.create_connection(self.address, PATIENCE_S)
-        return self.context.wrap_socket(plain, do_handshake_on_connect=shakes_hands) if self.certificate else plain
+        return self.context.wrap_socket(plain) if self.certificate else plain
 
     def post(self, path, request, **headers):
         connection = HTTPConnection(*self.address)
@@ -51,27 +51,38 @@ class Door:
         return read
 
 
+class _Newcomer:
+    """A client with one request. It prepares its first bytes, so that a fleet arrives faster than it is served."""
+
+    def __init__(self, door):
+        self.link, self.incoming, self.outgoing = socket.socket(), ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._session = door.certificate and door.context.wrap_bio(self.incoming, self.outgoing)
+        self._has_asked = False
+        self.advance()
+
+    def advance(self):
+        """Return whether the response has come."""
+        with suppress(ssl.SSLWantReadError):
+            if not self._has_asked:
+                (self._session or self.outgoing).write(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                self._has_asked = True
+            return (self._session or self.incoming).read().startswith(b"HTTP/1.1 ")
+        return False
+
+
 def fleet(door):
-    """Each client makes one request, and stays connected."""
     raise_limit_to(2 * FLEET_COUNT)
-    ready, links, asking = selectors.DefaultSelector(), [], set()
-
-    def advance(link):
-        with suppress(ssl.SSLWantReadError, BlockingIOError):
-            if link not in asking:
-                link.send(b"GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
-                asking.add(link)
-            assert link.recv(1000).startswith(b"HTTP/1.1 ")
-            ready.unregister(link)
-
-    for _ in range(FLEET_COUNT):
-        links.append(link := door.connect(shakes_hands=False))
-        link.setblocking(False)
-        ready.register(link, selectors.EVENT_READ)
-        advance(link)
+    ready, clients = selectors.DefaultSelector(), [_Newcomer(door) for _ in range(FLEET_COUNT)]
+    for client in clients:
+        client.link.connect(door.address)
+        client.link.sendall(client.outgoing.read())
+        ready.register(client.link, selectors.EVENT_READ, client)
     while ready.get_map():
-        for key, _ in ready.select():
-            advance(key.fileobj)
+        for (link, _, _, client), _ in ready.select():
+            assert client.incoming.write(link.recv(1 << 16)), "the server has closed a connection"
+            if client.advance():
+                ready.unregister(link)
+            link.sendall(client.outgoing.read())
 
 
 def json_list(door):

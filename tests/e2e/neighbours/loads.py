@@ -7,6 +7,7 @@ from actcd.net.http2.flood_protection import TOKENS_MAX
 from actcd.net.http2.uploads import RESERVED_BYTES_MAX, RESERVED_COUNT_MIN
 from actcd.net.http2.writer import CONGESTED_BYTES, QUEUED_BYTES_MAX
 from actcd.proto import rpc_pb2 as pb
+from tests.e2e.client import connect
 
 MIB = 1 << 20
 ETCD_UNAPPLIED_MAX = 5000
@@ -73,3 +74,18 @@ LOADS = {
     "a bulk load": Load("KV/Txn", TXN_OF_100, 3000, growth_mib_max=400),
     "logins": Load("Auth/Authenticate", pb.AuthenticateRequest(name="ann", password="secret"), 3000, user="root"),
 }
+
+
+def prepare(server, load):
+    count, size_bytes = load.keys
+    step = min(128, MIB // max(size_bytes, 1))
+    with connect(server.endpoint) as client:
+        client.lease.LeaseGrant(pb.LeaseGrantRequest(ID=7, TTL=1000))
+        for first in range(0, count, step):
+            puts = [{"key": b"data/%d" % n, "value": bytes(size_bytes)} for n in range(first, min(first + step, count))]
+            client.kv.Txn(pb.TxnRequest(success=[{"request_put": each} for each in puts]))
+        if load.user:
+            for name in ("root", "ann"):
+                client.auth.UserAdd(pb.AuthUserAddRequest(name=name, password="secret"))
+            client.auth.UserGrantRole(pb.AuthUserGrantRoleRequest(user="root", role="root"))
+            client.auth.AuthEnable(pb.AuthEnableRequest())

@@ -11,11 +11,10 @@ from actcd.net.ports import reserve_port
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import stubs
 from tests.e2e.cluster import Cluster, make_leader
+from tests.e2e.grpc_proxies import OldProxy
 from tests.e2e.neighbours.clients import OPTIONS, PATIENCE_S
 from tests.e2e.neighbours.crowds import JSON_LOADS, KEYS_COUNT, Door, fleet
-from tests.e2e.neighbours.loads import Load
-from tests.e2e.neighbours.test_neighbours import prepare
-from tests.e2e.proxies.test_proxy_on import OldProxy
+from tests.e2e.neighbours.loads import Load, prepare
 from tests.support.pki import Authority
 
 pytestmark = [pytest.mark.e2e, pytest.mark.neighbours, pytest.mark.timeout(600)]

@@ -8,27 +8,11 @@ import pytest
 
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e import releases
-from tests.e2e.client import connect
 from tests.e2e.harness import actcd
 from tests.e2e.neighbours.clients import lists_during_light_reads, with_go, with_grpcio
-from tests.e2e.neighbours.loads import DATA, LOADS, MIB, WATCH, Load
+from tests.e2e.neighbours.loads import DATA, LOADS, MIB, WATCH, Load, prepare
 
 pytestmark = [pytest.mark.e2e, pytest.mark.neighbours, pytest.mark.reference, pytest.mark.timeout(600)]
-
-
-def prepare(server, load):
-    count, size_bytes = load.keys
-    step = min(128, MIB // max(size_bytes, 1))
-    with connect(server.endpoint) as client:
-        client.lease.LeaseGrant(pb.LeaseGrantRequest(ID=7, TTL=1000))
-        for first in range(0, count, step):
-            puts = [{"key": b"data/%d" % n, "value": bytes(size_bytes)} for n in range(first, min(first + step, count))]
-            client.kv.Txn(pb.TxnRequest(success=[{"request_put": each} for each in puts]))
-        if load.user:
-            for name in ("root", "ann"):
-                client.auth.UserAdd(pb.AuthUserAddRequest(name=name, password="secret"))
-            client.auth.UserGrantRole(pb.AuthUserGrantRoleRequest(user="root", role="root"))
-            client.auth.AuthEnable(pb.AuthEnableRequest())
 
 
 @pytest.mark.parametrize("program", [actcd, releases.etcd])

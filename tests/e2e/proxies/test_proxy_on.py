@@ -3,38 +3,18 @@
 import json
 import sys
 from base64 import b64encode
-from contextlib import closing, contextmanager
-from http.client import HTTPConnection
 
 import pytest
 
 from actcd import Client
 from tests.e2e.clusters.with_dns import WITH_DNS
-from tests.e2e.harness import Program, Server, actcd, initial_cluster, running
+from tests.e2e.grpc_proxies import OldProxy
+from tests.e2e.harness import Program, actcd, initial_cluster, running
 from tests.support.dns_server import serving
 
 pytestmark = pytest.mark.e2e
 
 KEY = b64encode(b"proxy on").decode()
-
-
-class OldProxy(Server):
-    http_port = Server.client_port
-
-    def arguments(self):
-        flags = {"proxy": "on", "listen-client-urls": f"http://{self.endpoint}", **self.settings}
-        return [f"--{name}={value}" for name, value in flags.items()]
-
-    @contextmanager
-    def posting(self, path, body, **headers):
-        with closing(HTTPConnection(self.endpoint, timeout=30)) as connection:
-            connection.request("POST", f"/v3/{path}", json.dumps(body), headers)
-            with connection.getresponse() as response:
-                yield response
-
-    def post(self, path, body, **headers):
-        with self.posting(path, body, **headers) as response:
-            return response.status, response.read()
 
 
 def test_json_requests_and_the_version_are_forwarded(tmp_path, server):

@@ -9,13 +9,7 @@ import pytest
 from actcd.client.snapshot_file import SnapshotFile
 from actcd.files.replace import rename_to_new
 from actcd.files.unfinished import Unfinished, tidy, work_in
-
-
-def abandoned(folder):
-    work = Unfinished(folder)
-    (work.path / "inner").mkdir(parents=True)
-    os.close(work._descriptor)
-    return work.path
+from tests.support.abandoned import abandoned
 
 
 def test_new_work_removes_only_abandoned_work(tmp_path):

@@ -11,7 +11,7 @@ from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists, Objec
 from actcd.archive.format.catalog import BASE, Entry
 from actcd.archive.writing.snapshots import SegmentFile
 from actcd.files.checksums import ScratchFile
-from tests.unit.files.test_unfinished import abandoned
+from tests.support.abandoned import abandoned
 
 
 @pytest.fixture(params=["folder", "bucket"])

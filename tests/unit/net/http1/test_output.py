@@ -5,7 +5,7 @@ import pytest
 from actcd.net.http1.output import WRITE_BYTES_MAX
 from actcd.net.http1.websocket import PING
 from actcd.net.lingering_close import STALL_S
-from tests.unit.net.http1.test_http1 import GET, Browser, ok
+from tests.unit.net.http1.browser import GET, Browser, ok
 
 BODY = bytes(range(251)) * (5 * WRITE_BYTES_MAX // 251 + 1)
 HOLD = b"GET /hold HTTP/1.1\r\nHost: h\r\n\r\n"

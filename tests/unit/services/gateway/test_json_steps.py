@@ -14,7 +14,7 @@ from actcd.proto import rpc_pb2 as pb
 from actcd.services.gateway import json_steps as subject
 from actcd.services.gateway.json_steps import PIECE_BYTES_MAX, as_json, json_steps
 from actcd.services.gateway.lines import Lines
-from tests.unit.services.gateway.test_gateway import Site
+from tests.unit.services.gateway.fake_site import Site
 
 KINDS = [getattr(pb, name) for name in pb.DESCRIPTOR.message_types_by_name if name.endswith("Response")]
 UNKNOWN_FIELDS = b"\xf8\x7f\x01\xf9\x7f12345678\xfa\x7f\x01x\xfd\x7f1234"
