@@ -6,7 +6,7 @@ that has used the least time comes first, so a light client does not wait for a 
 gets a small credit, however long it was idle.  The order of input within a connection never changes.  Pure except for
 the connections that it calls: the clock is passed in.
 
-The first input of all new connections, such as their TLS handshakes, shares one place.  With a place and a credit each,
+The TLS handshakes of all new connections, or else their first inputs, share one place.  With a place and a credit each,
 a fleet that reconnects would come before every connected client.
 """
 
@@ -39,6 +39,8 @@ CREDIT_S: Final = 0.005
 
 NEW: Final = -1.0
 """The `used_s` of a connection before its first input."""
+HANDSHAKING: Final = -2.0
+"""The `used_s` of a connection that continues its handshake.  It comes before NEW ones, because its timeout runs."""
 
 ARRIVALS_WEIGHT_MAX: Final = 16
 """The place of new connections gets as much time as all waiting connections together, up to this many.  So clients get
@@ -56,7 +58,7 @@ class QueuedConnection(Protocol):
 
     used_s: float
     """Seconds that the connection's input has taken, raised after idle periods (see CREDIT_S).  Only FairQueue writes
-    it."""
+    it, except for NEW and HANDSHAKING."""
     queued: bool
     """Whether it waits in the queue.  Only FairQueue writes it."""
 
@@ -68,7 +70,7 @@ class QueuedConnection(Protocol):
 
 
 class _Arrivals:
-    """The place of new connections, the oldest first.  *put* gives one with further input its own place."""
+    """The place of new connections.  *put* gives one with further input its own place."""
 
     def __init__(self, put: Callable[[QueuedConnection], None]) -> None:
         self.used_s = 0.0
@@ -77,8 +79,11 @@ class _Arrivals:
         self._waiting: deque[QueuedConnection] = deque()
 
     def add(self, reader: QueuedConnection) -> None:
+        if reader.used_s == NEW:
+            self._waiting.append(reader)
+        else:
+            self._waiting.appendleft(reader)
         reader.used_s, reader.queued = 0.0, True
-        self._waiting.append(reader)
 
     def proceed(self) -> bool:
         reader = self._waiting.popleft()
@@ -126,7 +131,7 @@ class FairQueue:
 
     def take(self, reader: QueuedConnection) -> None:
         """Let *reader* proceed now if this turn has time left and no waiting connection used less; else queue it."""
-        if reader.used_s == NEW:
+        if reader.used_s < 0.0:
             self._arrivals.add(reader)
             reader = self._arrivals
         if reader.queued:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.net import supervision
 from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.event_loop import TlsProtocol
-from actcd.net.fair_queue import NEW
+from actcd.net.fair_queue import HANDSHAKING, NEW
 from actcd.net.lingering_close import lingering_close, peer_name, unmapped
 from actcd.net.mux import MuxConnection, has_room
 from actcd.net.reverse_dns import names_of
@@ -108,11 +108,13 @@ class HandshakeConnection(SharedBufferProtocol):
         self._bucket: Bucket | None = None
         self._is_decided = False
         """Whether the client was handed over or rejected."""
-        self._hello = b""
+        self._unread = b""
+        self._tls: TlsProtocol | None = None
+        """Set during the handshake.  It gets its input from proceed(), and only afterwards from the transport."""
         self.used_s = NEW
         self.queued = False
 
-    # -- called by asyncio, before TLS ---------------------------------------------------------------------------------
+    # -- called by asyncio ---------------------------------------------------------------------------------------------
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Register the connection and start its timeout.  Called by asyncio."""
@@ -126,15 +128,17 @@ class HandshakeConnection(SharedBufferProtocol):
         self._wait_for_client()
 
     def data_received(self, data: bytes) -> None:
-        """Buffer the client's first bytes.  Called by asyncio."""
-        self._hello += data
-        self._stop_waiting()  # the client waits for us now, so it neither times out nor is displaced
+        """Buffer the client's bytes.  Called by asyncio."""
+        self._unread += data
+        if self._tls is None:
+            self._stop_waiting()  # the client waits for us now, so it neither times out nor is displaced
         self._server.handle_input(self, self._server.now())
-        if len(self._hello) > HELLO_BYTES and self._transport is not None:
+        # The end of a handshake may come with a request, which the end of the connection must not overtake.
+        if len(self._unread) > (HELLO_BYTES if self._tls is None else 0) and self._transport is not None:
             self._transport.pause_reading()
 
     def proceed(self) -> bool:
-        """Begin the handshake, or serve or reject a client without TLS.
+        """Begin or continue the handshake, or serve or reject a client without TLS.
 
         Scheduled like a request, because a handshake costs more than most requests.
         """
@@ -142,10 +146,14 @@ class HandshakeConnection(SharedBufferProtocol):
         if transport is None or transport.is_closing():
             return False
         transport.resume_reading()
-        data, self._hello = self._hello, b""
-        if data[0] == TLS_HANDSHAKE:
+        data, self._unread = self._unread, b""
+        if self._tls is None and data[0] == TLS_HANDSHAKE:
             self._wait_for_client()
-            self._shake_hands(transport, data)
+            self._tls = self._begin_tls(transport)
+        if self._tls is not None:
+            self.used_s = HANDSHAKING
+            self._tls.get_buffer(len(data))[: len(data)] = data
+            self._tls.buffer_updated(len(data))
         elif self._tracker.security.plain_too:
             self.hand_over(transport).data_received(data)
         else:
@@ -156,12 +164,14 @@ class HandshakeConnection(SharedBufferProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         """Unregister the connection.  Called by asyncio."""
-        del exc
         self._forget()
+        tls, self._tls = self._tls, None
+        if tls is not None:
+            tls.connection_lost(exc)
 
     # -- the handshake -----------------------------------------------------------------------------------------------
 
-    def _shake_hands(self, transport: asyncio.Transport, data: bytes) -> None:
+    def _begin_tls(self, transport: asyncio.Transport) -> TlsProtocol:
         loop = asyncio.get_running_loop()
         ended: asyncio.Future[None] = loop.create_future()
         ended.add_done_callback(partial(supervision.run, self.abort, self._ended))
@@ -177,11 +187,14 @@ class HandshakeConnection(SharedBufferProtocol):
         # asyncio gives each connection a read buffer of 256 KiB, which it empties immediately after each read.
         shared = self._server.hurried_buffer[: tls.max_size]
         vars(tls).update(_ssl_buffer=shared, _ssl_buffer_view=shared)
-        transport.set_protocol(tls)
         tls.connection_made(transport)
-        room = tls.get_buffer(len(data))
-        room[: len(data)] = data
-        tls.buffer_updated(len(data))
+        return tls
+
+    def complete(self) -> None:
+        """Let the transport pass further input straight to TLS: the handshake has succeeded."""
+        if self._transport is not None and self._tls is not None:
+            self._transport.set_protocol(self._tls)
+        self._tls = None
 
     def _ended(self, ended: asyncio.Future[None]) -> None:
         """Handle the end of a handshake.  After a success AddressCheckProtocol continues."""
@@ -264,6 +277,7 @@ class AddressCheckProtocol(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Check the client's address, with a DNS lookup if needed, then serve the client.  Called by asyncio."""
         assert isinstance(transport, asyncio.Transport), transport
+        self._connection.complete()
         _acknowledge(transport)
         certificate = transport.get_extra_info("peercert") or {}
         name = transport.get_extra_info("peername")

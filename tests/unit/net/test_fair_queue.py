@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actcd.net.fair_queue import ARRIVALS_WEIGHT_MAX, CREDIT_S, NEW, TURN_S, FairQueue
+from actcd.net.fair_queue import ARRIVALS_WEIGHT_MAX, CREDIT_S, HANDSHAKING, NEW, TURN_S, FairQueue
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -207,3 +207,12 @@ def test_a_new_connection_that_raises_does_not_hold_up_later_ones(contained):
     world.turn(world.connection(TURN_S * 2), broken, later)
     world.turn()
     assert (broken.aborted, later.pieces_s, len(contained)) == (True, [], 1)
+
+
+def test_begun_handshakes_and_light_clients_come_before_new_connections():
+    world = World()
+    light, fleet = world.connection(0.0001), world.fleet(100, 0.001)
+    fleet[-1].used_s = HANDSHAKING
+    world.turn(*fleet, light)
+    world.turn()
+    assert {light, fleet[-1]} <= set(world.served[:5])
