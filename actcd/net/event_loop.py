@@ -23,6 +23,7 @@ class _Transport(selector_events._SelectorSocketTransport):  # type: ignore[name
         try:
             super()._call_connection_lost(exc)
         finally:
+            self._conn_lost += 1  # asyncio omits this if a close had to wait for the buffer, and abort() then raises
             self._read_ready_cb = self._write_ready = None
             if isinstance(exc, OSError):
                 drop_tracebacks(exc)
