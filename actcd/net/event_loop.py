@@ -32,12 +32,18 @@ class _Transport(selector_events._SelectorSocketTransport):  # type: ignore[name
 class TlsProtocol(sslproto.SSLProtocol):
     """asyncio's SSLProtocol, which forgets its application at the end.
 
-    Its transport has the extra information `encrypted_transport`.
+    Its transport has the extra information `encrypted_transport`.  An application's method `flush_last`, if it has one,
+    is called when TCP's input ends, because asyncio drops all later writes, even those in `eof_received`.
     """
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._extra["encrypted_transport"] = transport
         super().connection_made(transport)
+
+    def eof_received(self) -> Any:
+        if (flush_last := getattr(self._app_protocol, "flush_last", None)) is not None:
+            flush_last()
+        return super().eof_received()
 
     def connection_lost(self, exc: BaseException | None) -> None:
         super().connection_lost(exc)

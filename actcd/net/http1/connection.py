@@ -85,9 +85,13 @@ class Http1Connection(SharedBufferProtocol):
             self._draining = self._ended = True
             if not self._is_secure:  # asyncio cannot keep half of a TLS connection, and would log a warning
                 return True
+        self.flush_last()
+        return False
+
+    def flush_last(self) -> None:
+        """Write the rest of a complete response, before asyncio closes the transport."""
         if self._response is None:
             self.output.flush_all()
-        return False
 
     def close_if_left(self) -> None:
         """End a call that needs its client, if the client has closed its half before the call began."""

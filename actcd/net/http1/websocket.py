@@ -266,8 +266,12 @@ class WebSocket(SharedBufferProtocol):
 
     @override
     def eof_received(self) -> bool:
-        self._output.flush_all()
+        self.flush_last()
         return False
+
+    def flush_last(self) -> None:
+        """Write the queued messages, before asyncio closes the transport."""
+        self._output.flush_all()
 
     @override
     def pause_writing(self) -> None:

@@ -1,6 +1,7 @@
 """A connection that closes after its response waits for a client that reads slowly."""
 
 import json
+import socket
 import time
 
 import pytest
@@ -15,7 +16,8 @@ from tests.support.pki import Authority
 pytestmark = pytest.mark.e2e
 
 
-def test_the_last_response_reaches_a_client_that_pauses(tmp_path):
+@pytest.mark.parametrize("closes_half", [False, True])
+def test_the_last_response_reaches_a_client_that_pauses(tmp_path, closes_half):
     """The sizes vary, so that the end of a response waits in each of the buffers on its way through TLS."""
     issued, server = Authority(tmp_path).issue("both"), Server(actcd(), tmp_path / "member")
     with reserve_port() as reserved:
@@ -27,5 +29,8 @@ def test_the_last_response_reaches_a_client_that_pauses(tmp_path):
             prepare(server, Load("", None, 0, keys=(20, 300_000)))
             limits = range(1, 21)
             responses = [door.post("kv/range", {**prefix(b"data/"), "limit": n}, Connection="close") for n in limits]
+            for each in responses if closes_half else ():
+                with socket.fromfd(each.fileno(), socket.AF_INET, socket.SOCK_STREAM) as link:
+                    link.shutdown(socket.SHUT_WR)
             time.sleep(2 * LINGER_S)
             assert [len(json.load(each)["kvs"]) for each in responses] == list(limits)
