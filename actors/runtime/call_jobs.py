@@ -27,7 +27,7 @@ def supervised_steps(of: Owner | None, steps: Steps[T]) -> Steps[T]:
 
 
 def run_for_call(scheduler: Scheduler, client: Client, steps: Steps[None], then: Callable[[], None]) -> None:
-    """Run *steps* like a long read of *client*, and then *then*, for the owner of the running code."""
+    """Run *steps* like a long read of *client*, and call *then* afterwards, both for the owner of the running code."""
     of = owner()
     scheduler.run(supervised_steps(of, steps), lambda _: None if client.done else run(of, then), READING, client)
 

@@ -267,7 +267,7 @@ class GatewayStream(GatewayContext):
         return self._responder.done
 
     def send(self, message: bytes) -> None:
-        """Send *message* as one line.  If its conversion takes long, it counts as unsent meanwhile."""
+        """Send *message* as one line.  `unsent_bytes` includes the message until it is converted."""
         if self._ended is not None:
             return
         self._start(200, FORWARDED)

@@ -38,7 +38,7 @@ class Output:
 
     @property
     def unsent_bytes(self) -> int:
-        """Bytes that the socket has not accepted; 0 unless it `is_full`, so that no caller waits for room in vain."""
+        """Bytes that the socket has not accepted.  0 unless the output is full, because only then *on_room* follows."""
         return self._queued_bytes + buffered_bytes(self._transport) if self.is_full else 0
 
     def send(self, data: bytes | memoryview) -> None:

@@ -107,10 +107,9 @@ class Http1Response:
         """Send one chunk.  Empty chunks are skipped, because they would end the response."""
         if self.done or not self._started or not chunk or self._head.method == "HEAD":
             return
-        for data in (
-            (b"%x\r\n" % len(chunk), chunk, b"\r\n") if self._chunked else (chunk,)
-        ):  # it may be too large to copy
-            self._output.send(data)
+        pieces = (b"%x\r\n" % len(chunk), chunk, b"\r\n") if self._chunked else (chunk,)
+        for piece in pieces:  # not joined, because copying a large chunk would stop the event loop
+            self._output.send(piece)
 
     def end(self) -> None:
         if self.done or not self._started:

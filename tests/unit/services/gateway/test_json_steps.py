@@ -1,4 +1,4 @@
-"""Large responses become JSON in steps, and streams keep their order and their flow control meanwhile."""
+"""Large responses become JSON in steps. A stream's later lines wait for a conversion, and count as unsent."""
 
 import json
 from itertools import count
