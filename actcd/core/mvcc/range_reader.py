@@ -49,7 +49,7 @@ class RangeReader:
         is_newest = keys is self.view.reader.live_keys and self.revision == self.view.reader.revision
         while left:
             count = step_count(keys, key, left)
-            rows, rest = keys.first_rows(key, count)
+            rows, rest = keys.first_rows(key, count, caches=keys_only and keeps)
             if not (all(rows) if is_newest else self._are_right(rows)):
                 rows = self._corrected(keys.first(key, count), rows)
             left, key = left - count, rest
@@ -61,7 +61,7 @@ class RangeReader:
         """Like _resolved(). The record of a row never changes, so the cache serves all revisions."""
         cache = self.view.reader.key_index.records()
         found = [cache.get(row, b"") for row in rows]
-        unread = [at for at in range(len(rows)) if not found[at]]
+        unread = [at for at, record in enumerate(found) if len(record) == 0]
         if keeps and len(cache) + len(unread) > KEY_RECORDS_MAX:
             cache.clear()
         places = iter(unread)

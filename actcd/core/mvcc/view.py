@@ -152,7 +152,7 @@ class View:
             keys = self.reader.live_keys  # hold() may have replaced the reader
             assert keys is not None
             count = step_count(keys, key, left)
-            names = keys.first(key, count, caches=False)
+            names = keys.first(key, count)
             rows, key = keys.first_rows(key, count)
             left -= count
             for at in range(count):

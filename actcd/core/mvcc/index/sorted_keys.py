@@ -14,15 +14,15 @@ from bisect import bisect_right
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.index.block_list import BlockList, total
-from actcd.core.mvcc.index.key_block import EMPTY, Block, key_at, keys_between, pack, unpack, with_key
-from actcd.core.mvcc.index.row_block import append_rows, insert_row, row_at, rows_between, set_row
+from actcd.core.mvcc.index.key_block import EMPTY, key_at, keys_between, pack, unpack, with_key
+from actcd.core.mvcc.index.row_block import SLOT_BYTES, append_rows, insert_row, row_at, rows_between, set_row
 from actcd.core.mvcc.key_encoding import FROM_KEY
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
 UNPACKED_MAX: Final = 1024
-"""Maximum number of blocks whose keys are cached as objects, for clients that list the same keys repeatedly."""
+"""Maximum number of blocks whose rows are cached as objects, for clients that list the same keys repeatedly."""
 
 _FIRST_START: Final = pack([b""])[0]
 
@@ -43,7 +43,7 @@ class SortedKeys:
         """The start of each block list."""
         self._counts = [0]
         self._count = 0
-        self._unpacked: dict[Block, list[bytes]] = {}
+        self._unpacked: dict[bytes, list[bytes]] = {}
 
     def __len__(self) -> int:
         return self._count
@@ -133,19 +133,23 @@ class SortedKeys:
             return int(key in self)
         return self.count(key, None if range_end == FROM_KEY else range_end)
 
-    def first(self, start: bytes, count: int, *, caches: bool = True) -> list[bytes]:
-        """Return the first *count* keys from *start* on. With *caches*, the next call for them is faster."""
+    def first(self, start: bytes, count: int) -> list[bytes]:
+        """Return the first *count* keys from *start* on."""
         found: list[bytes] = []
         for block_list, at, first, end in self._spans(start, count):
-            block = block_list.blocks[at]
-            found += self._keys_of(block)[first:end] if caches else keys_between(block, first, end)
+            found += keys_between(block_list.blocks[at], first, end)
         return found
 
-    def first_rows(self, start: bytes, count: int) -> tuple[list[bytes], bytes]:
-        """Return the rows of the first *count* keys from *start* on, and the start for the next call."""
+    def first_rows(self, start: bytes, count: int, *, caches: bool = False) -> tuple[list[bytes], bytes]:
+        """Return the rows of the first *count* keys from *start* on, and the start for the next call.
+
+        With *caches*, a repeated call returns the same objects, which need not be hashed again.
+        """
         found: list[bytes] = []
         for block_list, at, first, end in self._spans(start, count):
-            found += rows_between(block_list.rows[at], first, end)
+            slots = block_list.rows[at]
+            is_cached = caches and 2 * (end - first) > block_list.counts[at]
+            found += self._rows_of(slots)[first:end] if is_cached else rows_between(slots, first, end)
             start = key_at(block_list.blocks[at], end - 1) + b"\x00"
         return found, start
 
@@ -222,13 +226,14 @@ class SortedKeys:
     def _block_list_for(self, key: bytes) -> int:
         return bisect_right(self._starts, key) - 1
 
-    def _keys_of(self, block: Block) -> list[bytes]:
-        keys = self._unpacked.get(block)  # copies share the cache, and another thread may clear it
-        if keys is None:
+    def _rows_of(self, slots: bytearray) -> list[bytes]:
+        packed = bytes(slots)
+        rows = self._unpacked.get(packed)  # copies share the cache, and another thread may clear it
+        if rows is None:
             if len(self._unpacked) >= UNPACKED_MAX:
                 self._unpacked.clear()
-            keys = self._unpacked[block] = unpack(block)
-        return keys
+            rows = self._unpacked[packed] = rows_between(slots, 0, len(packed) // SLOT_BYTES)
+        return rows
 
     def _replace(self, number: int, block_lists: list[BlockList]) -> None:
         """Replace a block list by any number of others."""

@@ -55,7 +55,7 @@ def _check_index(reader: LayeredReader) -> Steps[str]:
         return ""
     written, start, count = reader.scan(CURRENT, after(CURRENT)), b"", 0
     while some := next_pairs(written):
-        names = keys.first(start, len(some), caches=False)
+        names = keys.first(start, len(some))
         rows, start = keys.first_rows(start, len(some))
         for name, row, (at, written_row) in zip(names, rows, some, strict=False):
             if name != at[1:] or (row and row != written_row):
