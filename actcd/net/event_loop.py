@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import asyncio
 from asyncio import selector_events, sslproto
+from contextlib import suppress
+from ssl import SSLError
 from typing import Any
 
 
@@ -48,6 +50,13 @@ class TlsProtocol(sslproto.SSLProtocol):
     def connection_lost(self, exc: BaseException | None) -> None:
         super().connection_lost(exc)
         self._app_protocol_get_buffer = self._app_protocol_buffer_updated = None
+
+    def _do_shutdown(self) -> None:
+        # Input during a close, such as a ping, would be an error, at which asyncio drops the unsent output.
+        with suppress(SSLError):
+            while vars(self)["_sslobj"].read(self.max_size):
+                pass
+        super()._do_shutdown()  # type: ignore[misc]
 
     def _wakeup_waiter(self, exc: BaseException | None = None) -> None:
         if isinstance(exc, OSError):  # a failed handshake

@@ -227,6 +227,7 @@ class GatewayStream(GatewayContext):
         self._half_closed = False
         self._started = False
         self._ended: Status | None = None
+        self._error_line = stream_error
         self.on_delivered: Callable[[], None] = _nothing
         """Called when all received messages of a live stream are delivered."""
         super().__init__(host, method, metadata, request, timeout_s, tally)
@@ -304,6 +305,12 @@ class GatewayStream(GatewayContext):
         finally:
             self._close_handler(status)
 
+    def reject(self, status: Status) -> None:
+        """End the stream after its earlier lines, with the error that an invalid first message would get."""
+        if self._ended is None:
+            self._error_line = error_body
+            self.finish(status)
+
     def _close_handler(self, status: Status) -> None:
         handler, self._handler, self.on_delivered = self._handler, None, _nothing  # both refer to this call
         if handler is not None:
@@ -314,9 +321,9 @@ class GatewayStream(GatewayContext):
             self._start(200, FORWARDED)
             self._responder.end()
         elif not self._started:
-            self._responder.reply(HTTP_STATUS[status.code], [JSON_TYPE], stream_error(status))
+            self._responder.reply(HTTP_STATUS[status.code], [JSON_TYPE], self._error_line(status))
         else:
-            self._responder.write(stream_error(status))
+            self._responder.write(self._error_line(status))
             self._responder.end()
 
     @property

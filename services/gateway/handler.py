@@ -356,8 +356,8 @@ class _SessionCall:
         if session.done:
             return
         if isinstance(messages, JsonFault):
-            if self._begun:
-                refuse(session, invalid_json_status(route, messages))
+            if self._stream is not None:
+                self._stream.reject(invalid_json_status(route, messages))
             else:
                 self._gateway.refuse(route, self._request, session, invalid_json_status(route, messages))
             return

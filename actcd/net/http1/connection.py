@@ -73,7 +73,7 @@ class Http1Connection(SharedBufferProtocol):
     def proceed(self) -> bool:
         """Handle the next request as far as it has arrived.  Further requests wait until it is answered."""
         self._advance()
-        if self._ended and self._response is None:
+        if self._ended and self._response is None and not (self.queued or self.output.is_full):
             self.close()
         self._update_reading()
         self.flush()
@@ -81,8 +81,9 @@ class Http1Connection(SharedBufferProtocol):
 
     def eof_received(self) -> bool:
         """Answer the requests that have arrived completely, then close.  Called by asyncio."""
-        if not self._closing and (self.queued if self._response is None else self._response.allows_eof):
-            self._draining = self._ended = True
+        is_waiting = self.queued or self.output.is_full
+        if not self._closing and (is_waiting if self._response is None else self._response.allows_eof):
+            self._ended = True
             if not self._is_secure:  # asyncio cannot keep half of a TLS connection, and would log a warning
                 return True
         self.flush_last()
@@ -111,6 +112,8 @@ class Http1Connection(SharedBufferProtocol):
         if self._response is not None:
             self._response.drained()
         self._advance()
+        if self._ended:
+            self._server.handle_later(self)  # which closes; asyncio cannot do that from within resume_writing
         self._update_reading()
 
     def connection_lost(self, exc: Exception | None) -> None:

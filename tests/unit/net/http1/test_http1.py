@@ -471,3 +471,18 @@ def test_a_lost_connection_is_not_handed_over():
     browser.transport.close()
     browser.ask(GET)
     assert offered == browser.requests == []
+
+
+@pytest.mark.parametrize("pauses", [False, True])
+def test_all_whole_requests_before_a_half_close_are_answered(pauses):
+    browser = Browser()
+    browser.ask(b"GET /hold HTTP/1.1\r\nHost: h\r\n\r\n" + 2 * GET + GET[:5])
+    assert browser.connection.eof_received()
+    browser.held[0].reply(200, [("x", "y")], b"a")
+    if pauses:
+        browser.connection.pause_writing()
+        browser.world.loop.turn()
+        browser.connection.resume_writing()
+    for _ in range(5):
+        browser.world.loop.turn()
+    assert (browser.received(), browser.transport.sent_eof) == (ok(b"a") + 2 * ok(b"ok"), True)

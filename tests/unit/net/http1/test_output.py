@@ -51,8 +51,10 @@ def test_a_close_waits_for_a_client_that_reads(keeps_reading):
 
 def test_a_client_that_closes_its_half_gets_the_rest():
     browser = answered(HOLD)
-    browser.connection.eof_received()
-    assert browser.received() == ok(BODY)
+    assert browser.connection.eof_received()
+    for _ in range(10):
+        browser.world.loop.turn()
+    assert (browser.received(), browser.transport.sent_eof) == (ok(BODY), True)
 
 
 def test_pings_are_not_read_while_their_answers_would_pile_up():

@@ -113,3 +113,13 @@ def test_watchers_of_one_change_share_its_line_even_if_the_first_one_leaves():
     assert not first.chunks
     assert second.chunks[0] is third.chunks[0]
     assert len(third.said["result"]["events"]) == 2000
+
+
+def test_the_error_of_an_invalid_later_message_follows_the_earlier_lines():
+    site = BusySite(1)
+    [web], [stream] = site.webs, site.service.streams
+    stream.send(LARGE)
+    stream.reject(Status(Code.UNKNOWN, "not JSON"))
+    site.settle()
+    large, end = map(json.loads, web.chunks)
+    assert (len(large["result"]["events"]), end["error"], web.done) == (2000, "not JSON", True)
