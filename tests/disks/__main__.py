@@ -11,11 +11,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.disks.sweep import SCENARIOS, sweep
+from tests.disks.sweep import GROUPS, SCENARIOS, sweep
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, epilog=f"Scenarios: {' '.join(SCENARIOS)}")
+    parser = argparse.ArgumentParser(description=__doc__, epilog=f"Scenarios: {' '.join([*GROUPS, *SCENARIOS])}")
     parser.add_argument("names", nargs="*", default=list(SCENARIOS), metavar="SCENARIO")
     parser.add_argument("--only", default="", metavar="REGEX", help="select points")
     parser.add_argument("--every", type=int, default=1, metavar="N", help="run every Nth point")
@@ -34,7 +34,7 @@ def main():
             environment = {**os.environ, "LD_PRELOAD": library, "SWEEP_SCENARIO": name}
             return subprocess.call([sys.executable, "-m", __package__, *sys.argv[1:]], env=environment)
 
-        return not any(list(pool.map(run, given.names)))
+        return not any(list(pool.map(run, [each for name in given.names for each in GROUPS.get(name, [name])])))
 
 
 sys.exit(not main())

@@ -12,6 +12,10 @@ from tests.disks.lab import Lab
 SCENARIOS = {
     re.sub(r"\B([A-Z])", r"-\1", each.__name__).lower(): each for each in (*damage.ALL, *operations.ALL, *commands.ALL)
 }
+GROUPS = {
+    "members": [name for name, each in SCENARIOS.items() if each not in commands.ALL],
+    "commands": [name for name, each in SCENARIOS.items() if each in commands.ALL],
+}
 
 
 def sweep(name, given):

@@ -69,7 +69,8 @@ PARTS: Final = (
     Part("grpcio", "test-grpcio", 2),
     Part("reference", "test-reference", 2, needs=ETCD),
     Part("extended", "test-extended", 2),
-    Part("disks", "test-disks", 2),
+    Part("disks-members", "test-disks SCENARIOS=members", 2),
+    Part("disks-commands", "test-disks SCENARIOS=commands", 2),
     Part("programs", "test-programs", 2, needs=ETCD + KUBERNETES),
     Part("archive", "test-archive", 2, needs=ETCD),
     Part("neighbours", "test-neighbours", 2, needs=ETCD),
@@ -78,5 +79,5 @@ PARTS: Final = (
     *PYTHONS,
 )
 """In the order in which they start."""
-GROUPS: Final = {"pythons": [part.name for part in PYTHONS]}
+GROUPS: Final = {"pythons": [part.name for part in PYTHONS], "disks": ["disks-members", "disks-commands"]}
 """Names that select several parts."""
