@@ -98,7 +98,7 @@ test-extended: compiled ## slow tests, and the other variants of those of test-e
 test-threads: compiled ## test-e2e with a thread for each actor (dispatcher: threads)
 	ACTCD_TEST_DISPATCHER=threads $(PYTEST) $(PARALLEL) 4 --suite=e2e
 
-# ACTCD_TEST_ENGINE=grpcio selects that engine for any other target. Members then serve HTTP on a second port.
+# ACTCD_TEST_ENGINE=grpcio selects that engine for any other target.
 test-grpcio: compiled ## test-e2e in the shape of config/threads-grpcio.yaml
 	ACTCD_TEST_DISPATCHER=threads ACTCD_TEST_ENGINE=grpcio $(PYTEST) $(PARALLEL) 4 --suite=e2e
 
@@ -199,7 +199,7 @@ sim-archive: $(VENV)/dev.stamp ## archives of wiped, restored and copied stores,
 sim-proxy: $(VENV)/dev.stamp ## the gRPC proxy's watches, with slow clients, failing members and expiring tokens
 	$(call simulate,proxy)
 
-# Takes about an hour. SCENARIOS='restart cert' selects some; python -m tests.disks --help lists them.
+# Takes up to 80 minutes. SCENARIOS='restart cert' selects some; python -m tests.disks --help lists them.
 test-disks: compiled ## file system calls fail or kill their process, and files are damaged, one at a time
 	$(BIN)/python -m tests.disks $(SCENARIOS) $(if $(ONLY),--only '$(ONLY)')
 

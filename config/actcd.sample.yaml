@@ -284,7 +284,7 @@
 
 # Beyond etcd
 
-# Engine that serves clients: native is actcd's own HTTP/2 implementation, grpcio is Google's library.
+# Engine that serves gRPC: native is actcd's own implementation, grpcio relays the calls to Google's library.
 #engine: native
 # etcd release that this member reports to clients and other members. With an older release the cluster version stays
 # at it, and a downgrade to it can complete.

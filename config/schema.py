@@ -829,7 +829,7 @@ class ActcdOptions(NamedTuple):
         "engine",
         choice("native", "grpcio"),
         "native",
-        "Engine that serves clients: native is actcd's own HTTP/2 implementation, grpcio is Google's library.",
+        "Engine that serves gRPC: native is actcd's own implementation, grpcio relays the calls to Google's library.",
     )
     emulated_version: str = setting(
         "emulated-version",

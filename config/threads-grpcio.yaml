@@ -7,24 +7,21 @@ dispatcher: threads
 # On Linux, these threads share one CPU, because passing Python's GIL between CPUs is slow.
 pin-actors: true
 
-# Google's library grpcio serves the clients. By default, actcd's own HTTP/2 does.
+# Google's library grpcio serves gRPC. By default, actcd's own HTTP/2 does.
 engine: grpcio
 
 name: node1
 data-dir: default.etcd
 
-# Address for gRPC clients.
-listen-client-urls: http://127.0.0.1:2379
+# Addresses for clients. Each serves gRPC, the JSON gateway, the console, /metrics and the probes, so one is enough.
+listen-client-urls: http://127.0.0.1:2379,http://127.0.0.1:2381
 advertise-client-urls: http://127.0.0.1:2379
-
-# grpcio serves only gRPC, so the console, the JSON gateway, /metrics and the probes need another port.
-listen-client-http-urls: http://127.0.0.1:2381
 
 # Address for other members, if you add any.
 listen-peer-urls: http://127.0.0.1:2380
 initial-advertise-peer-urls: http://127.0.0.1:2380
 
-# The console at http://127.0.0.1:2381/console; see docs/console.md.
+# The console at http://127.0.0.1:2379/console; see docs/console.md.
 extensions:
 - actor: "actcd.extensions.console.actor:ConsoleActor"
   options: {changes: true}

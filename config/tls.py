@@ -147,8 +147,6 @@ def tls_faults(config: Config) -> Iterator[Fault]:
     for side in (clients_side(config), peers_side(config)):
         yield from _side_faults(side, security.self_signed_cert_validity_years)
     yield from _urls_without_certificate(config)
-    if config.own.engine == "grpcio":
-        yield from _grpcio_faults(config)
 
 
 def _side_faults(side: TlsSettings, validity_years: int) -> Iterator[Fault]:
@@ -197,31 +195,6 @@ def _urls_without_certificate(config: Config) -> Iterator[Fault]:
         for url in _secure(member.listen_peer_urls):
             rule = f"cannot listen on TLS for {url}: KeyFile and CertFile are not presented (--peer-cert-file)"
             yield Fault("--listen-peer-urls", str(url), rule)
-
-
-def _grpcio_faults(config: Config) -> Iterator[Fault]:
-    """Yield a fault for each setting that the grpcio engine does not support."""
-    urls = config.member.listen_client_urls
-    side = clients_side(config)
-    if {url.address for url in _secure(urls)} & {url.address for url in urls if not url.secure}:
-        rule = "the engine grpcio cannot serve clients with and without TLS at one address; the native one can"
-        yield Fault("engine", "grpcio", rule)
-    if not _secure(urls):
-        return
-    security = config.security
-    if side.client_cert_auth and not side.trusted_ca_file:
-        rule = "the engine grpcio needs --trusted-ca-file to verify clients"
-        yield Fault("engine", "grpcio", rule)
-    given = {
-        "client-crl-file": bool(side.crl_file),
-        "allowed-cn": bool(side.allowed_cn),
-        "client-cert-allowed-hostname": bool(side.allowed_hostname),
-        "cipher-suites": bool(security.cipher_suites),
-        "tls-min-version": security.tls_min_version == "TLS1.3",
-        "tls-max-version": security.tls_max_version == "TLS1.2",
-    }
-    if names := ", ".join(name for name, is_given in given.items() if is_given):
-        yield Fault("engine", "grpcio", f"the engine grpcio does not support {names}; the native one does")
 
 
 def tls_warnings(config: Config) -> Iterator[ConfigWarning]:

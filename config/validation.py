@@ -62,9 +62,6 @@ def warnings(config: Config) -> Iterator[ConfigWarning]:
         yield ConfigWarning("warning", "the cost of hashing passwords is not from 4 to 31; the default is used", fields)
     if config.own.pin_actors and config.own.dispatcher == "loop":
         yield ConfigWarning("warning", "pin-actors has no effect without dispatcher: threads", {"key": "pin-actors"})
-    if config.own.engine == "grpcio" and not member.listen_client_http_urls:
-        no_http = "engine grpcio serves no HTTP: the JSON gateway, the console, /health and /metrics need another port"
-        yield ConfigWarning("warning", no_http, {"key": "listen-client-http-urls"})
     yield from tls_warnings(config)
     for unknown in parse_token_options(config.auth.auth_token).unknown:
         yield ConfigWarning("warning", "ignored an unknown option of auth-token", {"key": unknown})

@@ -108,9 +108,9 @@ with that name. These differences remain:
 
 | subject | actcd | reason |
 | --- | --- | --- |
-| authorities named in the request for a client's certificate | none with `engine: grpcio`, above 30 kB of names, or \
+| authorities named in the request for a client's certificate | none above 30 kB of names, or \
 on a Python that hides OpenSSL's functions, as uv's builds may. A client with several certificates must then be told \
-which to use | grpcio and Python's `ssl` have no setting for it; Java rejects longer lists |
+which to use | Python's `ssl` has no setting for it; Java rejects longer lists |
 | responses to requests with gzip | uncompressed below 256 bytes, in streams below 16 KiB, \
 and with `engine: grpcio` | small ones would grow, and events would be compressed for each watcher; \
 grpcio hides the request's encoding |

@@ -69,12 +69,11 @@ def first_steps(member: int, config_file: str) -> str:
     endpoint = url.removeprefix("http://").replace("localhost:", "127.0.0.1:")
     pages_url = next(iter(config.member.listen_client_http_urls), url)
     has_console = any(entry.actor.startswith(CONSOLE) for entry in config.own.extensions)
-    has_http = config.own.engine == "native" or config.member.listen_client_http_urls
     return FIRST_STEPS.format(
         endpoint=endpoint,
         actcd=os.path.relpath(Path(sys.executable).with_name("actcd")),
         flag="" if endpoint == DEFAULT_ENDPOINT else f" --endpoints {endpoint}",
-        console=f"{pages_url}/console shows what it is doing. " if has_console and has_http else "",
+        console=f"{pages_url}/console shows what it is doing. " if has_console else "",
         member=member,
     )
 

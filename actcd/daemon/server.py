@@ -65,6 +65,7 @@ from actcd.wal.errors import WalError
 if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Iterator, Sequence
+    from pathlib import Path
 
     import structlog
 
@@ -145,7 +146,7 @@ def launch(
         trace = tracing_of(config, resources)
         tls, root_hash = load_credentials(search.config, host.clock, logger)
         search.ask_members(tls, proxies)
-        listeners = bind_listeners(search.config, tls, resources)
+        listeners = bind_listeners(search.config, tls, directory.path, resources)
         search.ask_services(extensions)
         config = search.config
         booted = load_storage(search, directory, seat, injector, logger, resources)
@@ -287,7 +288,7 @@ def tracing_of(config: Config, resources: ExitStack) -> StartSpan | None:
     return trace
 
 
-def bind_listeners(config: Config, transport: MemberTls, resources: ExitStack) -> Listeners:
+def bind_listeners(config: Config, transport: MemberTls, folder: Path, resources: ExitStack) -> Listeners:
     """Open all listening sockets.  *resources* closes those that are still open at the end."""
     all_urls = [*config.member.listen_peer_urls, *(urls[0] for urls, _ in client_places(config))]
 
@@ -296,11 +297,11 @@ def bind_listeners(config: Config, transport: MemberTls, resources: ExitStack) -
 
     def for_clients(urls: tuple[Url, ...], serves: ListenerRole) -> ClientListener:
         security = client_security(config, urls, serves, transport)
-        if config.own.engine == "native" or serves is not ListenerRole.GRPC:
+        if config.own.engine == "native" or serves not in {ListenerRole.ALL, ListenerRole.GRPC}:
             return ClientListener(urls, opened(urls[0]), serves, security)
-        port = listen_with_grpcio(config, urls[0], security)
+        port = listen_with_grpcio(config, folder)
         resources.callback(port.close_if_unused)
-        return ClientListener(urls, port, serves, security)
+        return ClientListener(urls, opened(urls[0]), serves, security, port)
 
     peers = [PeerListener(opened(url), peer_security(config, url, transport)) for url in config.member.listen_peer_urls]
     clients = [for_clients(urls, serves) for urls, serves in client_places(config)]

@@ -6,7 +6,6 @@ it when they are made: in net/dialing.py, or from their listening socket, whose 
 
 from __future__ import annotations
 
-import os
 import socket
 import sys
 from contextlib import suppress
@@ -24,23 +23,3 @@ def keep_alive(tcp: socket.socket) -> None:
         else:
             tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, INTERVAL_S)
         tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, INTERVAL_S)
-
-
-def keep_port_alive(port: int) -> None:
-    """Turn keep-alive on for this process' sockets with the local *port*.  grpcio neither does so nor exposes them."""
-    with suppress(OSError):  # /proc may not be mounted
-        for name in os.listdir("/dev/fd"):  # noqa: PTH208 - only the numbers are needed
-            with suppress(OSError):  # not a socket, or closed meanwhile
-                _keep_alive_at(int(name), port)
-
-
-def _keep_alive_at(descriptor: int, port: int) -> None:
-    # Not a duplicate, because closing one releases the locks of a file.  The flag stops Python from applying a default
-    # timeout, which would make a socket of the embedding program non-blocking.
-    borrowed = socket.socket(type=socket.SOCK_STREAM | getattr(socket, "SOCK_NONBLOCK", 0), fileno=descriptor)
-    try:
-        address = borrowed.getsockname()
-        if isinstance(address, tuple) and address[1] == port:
-            keep_alive(borrowed)
-    finally:
-        borrowed.detach()

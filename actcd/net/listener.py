@@ -64,8 +64,10 @@ class NativeListener:
         self._on_batch_end = on_batch_end
         self._security = security
         self._take_over = take_over
+        self._new_http2: Callable[[ServerState, asyncio.Transport], Http2Connection] = Http2Connection
         self._servers: list[asyncio.Server] = []
         self._server: ServerState | None = None
+        self._life: asyncio.Task[None] | None = None
 
     async def start(self, sockets: Sequence[socket.socket]) -> None:
         """Serve on bound *sockets*; raises OSError if one cannot listen."""
@@ -80,7 +82,9 @@ class NativeListener:
             log=self._log,
             on_batch_end=self._on_batch_end,
             take_over=self._take_over,
+            new_http2=self._new_http2,
         )
+        self._life = loop.create_task(_abort_when_cancelled(server))
         tracker = None if self._security is None else HandshakeTracker(server, self._security)
         for sock in sockets:
             make = partial(MuxConnection, server) if tracker is None else partial(HandshakeConnection, tracker)
@@ -138,9 +142,9 @@ class NativeListener:
         # Time for the last responses to arrive, and for services to be notified of the streams that have ended.
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(server.empty.wait(), CLOSE_TIMEOUT_S)
-        for connection in list(server.connections):
-            connection.abort()
-        await asyncio.sleep(0)
+        assert self._life is not None
+        self._life.cancel()
+        await asyncio.wait([self._life])
         server.deadlines.close()
 
     async def _stop_accepting(self) -> None:
@@ -152,3 +156,12 @@ class NativeListener:
         await asyncio.sleep(0)
         for server in servers:
             server.close()
+
+
+async def _abort_when_cancelled(server: ServerState) -> None:
+    """Also a loop that ends cancels this, so a node that has crashed inside a program leaves no client waiting."""
+    with contextlib.suppress(asyncio.CancelledError):
+        await asyncio.Event().wait()
+    for connection in list(server.connections):
+        connection.abort()
+    await asyncio.sleep(0)

@@ -7,7 +7,7 @@ directly to the protocol's own object.
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.fair_queue import NEW
@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 
     from actcd.net.server_state import ServerState
     from actcd.net.timer_wheel import Bucket
+
+NO_DESCRIPTORS: Final = "the limit of open files is nearly reached; raise it with ulimit -n"
 
 
 class Http2Protocol(asyncio.BufferedProtocol):
@@ -41,10 +43,13 @@ class Http2Protocol(asyncio.BufferedProtocol):
 def has_room(server: ServerState, transport: asyncio.BaseTransport) -> bool:
     """Whether the listener may keep the new connection *transport*."""
     limits = server.limits
-    if server.draining or len(server.connections) >= limits.connections_max:
+    if server.draining:
+        return False
+    if len(server.connections) >= limits.connections_max:
+        server.log_dropped(peer_name(transport), f"the listener has {limits.connections_max} connections")
         return False
     if limits.descriptor_max and transport.get_extra_info("socket").fileno() > limits.descriptor_max:
-        server.log_dropped(peer_name(transport), "the limit of open files is nearly reached; raise it with ulimit -n")
+        server.log_dropped(peer_name(transport), NO_DESCRIPTORS)
         return False
     return True
 
@@ -80,7 +85,7 @@ class MuxConnection(SharedBufferProtocol):
         self._seen += data
         known = self._seen[: len(PREFACE)]
         if known == PREFACE:
-            http2 = Http2Connection(self._server, transport)
+            http2 = (self._server.new_http2 or Http2Connection)(self._server, transport)
             http2.used_s = self._used_s
             self._hand_over(Http2Protocol(http2), http2.data_received)
         elif not PREFACE.startswith(known):

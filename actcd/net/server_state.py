@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
     from actcd.net.fair_queue import QueuedConnection
     from actcd.net.http1.parser import Head
+    from actcd.net.http2.connection import Http2Connection
     from actcd.net.rpc import HttpHandler, Limits, Routes
     from actcd.net.timer_wheel import TimerWheel
 
@@ -86,7 +87,9 @@ class ServerState:
         log: Any,  # structlog's loggers have no common type
         on_batch_end: Callable[[], None] | None = None,
         take_over: TakeOver | None = None,
+        new_http2: Callable[[ServerState, asyncio.Transport], Http2Connection] | None = None,
     ) -> None:
+        self.new_http2 = new_http2
         self.take_over = take_over
         self.routes = routes
         self.http = http

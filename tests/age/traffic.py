@@ -61,7 +61,7 @@ class Target(NamedTuple):
 
     @classmethod
     def of(cls, server, tls=None):
-        return cls(server.http_port, tls, grpc_port=server.client_port)
+        return cls(server.client_port, tls)
 
     def connect(self, *, for_grpc=False):
         link = socket.create_connection(("127.0.0.1", (for_grpc and self.grpc_port) or self.port), PATIENCE_S)

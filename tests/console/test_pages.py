@@ -64,7 +64,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 def open_page(browser: Any, server: Server) -> Iterator[Callable[[str], Any]]:
     """Return a function that opens a page of the console by name."""
     with ExitStack() as stack:
-        yield lambda name: stack.enter_context(visiting(browser, f"http://{server.http_endpoint}/console#{name}"))
+        yield lambda name: stack.enter_context(visiting(browser, f"http://{server.endpoint}/console#{name}"))
 
 
 def watch(client: Any, ended: threading.Event) -> Any:
@@ -150,9 +150,9 @@ def test_the_archive_shows_a_deleted_key_after_a_compaction(browser: Any, tmp_pa
             client.kv.DeleteRange(pb.DeleteRangeRequest(key=b"gone"))
             wait_for(lambda: Catalog.of(Folder(tmp_path / "archive").list()).latest() == 14, 20, "it is archived")
             client.kv.Compact(pb.CompactionRequest(revision=14))
-        with visiting(browser, f"http://{member.http_endpoint}/console#overview") as page:
+        with visiting(browser, f"http://{member.endpoint}/console#overview") as page:
             expect(page.get_by_text(str(tmp_path / "archive"))).to_be_visible()
-            page.goto(f"http://{member.http_endpoint}/console/#keys//gone/")
+            page.goto(f"http://{member.endpoint}/console/#keys//gone/")
             page.get_by_role("button", name="History in the archive").click()
             expect(page.get_by_text("Deleted at revision 14")).to_be_visible()
             page.get_by_role("button", name="Show older changes").click()
@@ -190,7 +190,7 @@ def test_live_changes_continue_after_failed_requests(browser, tmp_path, compacts
     with (
         running(Server(actcd(), tmp_path, extension())) as member,
         connect(member.endpoint) as client,
-        visiting(browser, f"http://{member.http_endpoint}/console#keys") as page,
+        visiting(browser, f"http://{member.endpoint}/console#keys") as page,
     ):
         failing = {"2"}
         page.route(
@@ -288,7 +288,7 @@ def test_an_alarm_has_advice_and_can_be_disarmed(server: Server, open_page: Call
 @pytest.mark.parametrize("scheme", ["light", "dark"])
 def test_a_phone_shows_every_page_without_scrolling_sideways(browser: Any, server: Server, scheme: str) -> None:
     """An operator on call may have only a phone."""
-    with visiting(browser, f"http://{server.http_endpoint}/console", viewport=PHONE, color_scheme=scheme) as page:
+    with visiting(browser, f"http://{server.endpoint}/console", viewport=PHONE, color_scheme=scheme) as page:
         for name in page.get_by_role("banner").get_by_role("link").all_text_contents()[1:]:
             page.get_by_role("banner").get_by_role("link", name=name).click()
             expect(page.get_by_role("heading", level=1)).to_be_visible()
@@ -336,7 +336,7 @@ def log_in_by_hand(page: Any, name: str, password: str) -> None:
 
 def test_users_see_what_their_roles_permit(browser: Any, guarded: Server) -> None:
     """The console has all permissions, but its visitors have only their own."""
-    with visiting(browser, f"http://{guarded.http_endpoint}/console#keys") as page:
+    with visiting(browser, f"http://{guarded.endpoint}/console#keys") as page:
         log_in_by_hand(page, "ann", "wrong")
         expect(page.get_by_role("status")).to_contain_text("authentication failed")
         log_in_by_hand(page, "ann", "ann-pass")
@@ -344,7 +344,7 @@ def test_users_see_what_their_roles_permit(browser: Any, guarded: Server) -> Non
         page.get_by_role("link", name="ann/").click()
         page.get_by_role("link", name="tea").click()
         expect(page.locator("pre")).to_have_text("of ann/tea")
-        page.goto(f"http://{guarded.http_endpoint}/console#keys/bob%2f/bob%2fsecret/")
+        page.goto(f"http://{guarded.endpoint}/console#keys/bob%2f/bob%2fsecret/")
         expect(page.get_by_role("status")).to_contain_text("permission denied")
         assert "of bob" not in page.content()
         page.get_by_role("link", name="Load").click()
@@ -406,7 +406,7 @@ def test_pages_of_other_sites_have_no_access(browser: Any, server: Server, elsew
     with browser.new_context() as context:
         page = context.new_page()
         page.goto(elsewhere)
-        assert page.evaluate(ATTACKS[attack], f"http://{server.http_endpoint}")
+        assert page.evaluate(ATTACKS[attack], f"http://{server.endpoint}")
         assert all("Skip to the content" not in frame.content() for frame in page.frames)
     with connect(server.endpoint) as client:
         assert client.kv.Range(pb.RangeRequest(key=b"evil", count_only=True)).count == 0
@@ -414,7 +414,7 @@ def test_pages_of_other_sites_have_no_access(browser: Any, server: Server, elsew
 
 def test_a_rebound_name_gets_no_page(browser: Any, server: Server) -> None:
     """For the browser, it would be a page of the console."""
-    with visiting(browser, f"http://evil.example:{server.http_port}/console") as page:
+    with visiting(browser, f"http://evil.example:{server.client_port}/console") as page:
         expect(page.get_by_text("evil.example is not a name of this console")).to_be_visible()
 
 
@@ -453,7 +453,7 @@ def test_a_cluster_as_in_the_readme(browser: Any, tmp_path: Path) -> None:
             stack.callback(thread.join)
         stack.callback(stopped.set)
         shape = {"width": 1200, "height": 800}
-        with visiting(browser, f"http://{leader.http_endpoint}/console", viewport=shape) as page:
+        with visiting(browser, f"http://{leader.endpoint}/console", viewport=shape) as page:
             for role, count in (("leader", 1), ("follower", 2)):
                 expect(page.locator(f".role.{role}")).to_have_count(count)
             # There is none to the member itself.
@@ -492,7 +492,7 @@ def test_without_a_majority_the_pages_say_so_and_then_recover(browser: Any, tmp_
     # Playwright's loop runs on this thread, and asking the seats needs one of its own.
     with closing(Seats(tmp_path, extension())) as seats, ThreadPoolExecutor() as other_thread:
         other_thread.submit(seats.found).result()
-        with visiting(browser, f"http://{seats['a'].http_endpoint}/console") as page:
+        with visiting(browser, f"http://{seats['a'].endpoint}/console") as page:
             section = page.locator("section", has=page.get_by_role("heading", name="Seats"))
             expect(section).to_contain_text("1 voter may fail. The cluster is complete.")
             for name in "bc":
@@ -533,7 +533,7 @@ def test_a_search_goes_on_after_many_hits_and_survives_a_click(browser, tmp_path
         for first in range(0, 2100, 100):
             puts = (pb.PutRequest(key=b"key%04d" % number) for number in range(first, first + 100))
             client.kv.Txn(pb.TxnRequest(success=[pb.RequestOp(request_put=put) for put in puts]))
-        with visiting(browser, f"http://{server.http_endpoint}/console#keys") as page:
+        with visiting(browser, f"http://{server.endpoint}/console#keys") as page:
             expect(page.get_by_role("button", name="Show more")).to_be_visible()
             page.get_by_role("searchbox").fill("ey")
             page.keyboard.press("Enter")

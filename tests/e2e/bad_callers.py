@@ -140,7 +140,7 @@ class Page(NamedTuple):
 
 def ask(server: Server, page: Page) -> tuple[int, str]:
     """Status and body of the response; status 0 if the connection ends without one."""
-    connection = http.client.HTTPConnection("127.0.0.1", server.http_port, timeout=DEADLINE_S)
+    connection = http.client.HTTPConnection("127.0.0.1", server.client_port, timeout=DEADLINE_S)
     try:
         with suppress(BrokenPipeError, ConnectionResetError):  # the server has responded without reading the body
             connection.request(page.method, page.path, page.body, page.headers)

@@ -79,8 +79,6 @@ def proxying(program: Program, directory: Path, servers: Sequence[Server], *flag
 
 
 class OldProxy(Server):
-    http_port = Server.client_port
-
     def arguments(self):
         flags = {"proxy": "on", "listen-client-urls": f"http://{self.endpoint}", **self.settings}
         return [f"--{name}={value}" for name, value in flags.items()]

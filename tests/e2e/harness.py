@@ -115,7 +115,6 @@ class Server:
     has_own_session: ClassVar = False
     address = "127.0.0.1"
     peer_scheme = "http"
-    _http_reservation = None
 
     @property
     def endpoint(self) -> str:
@@ -127,30 +126,9 @@ class Server:
         """Port for clients; restarts keep it."""
         return int(self.client_reservation.getsockname()[1])
 
-    @property
-    def http_port(self) -> int:
-        """Port for pages and the JSON gateway. With grpcio it is a second one, unless the test has chosen such URLs."""
-        settings = {**dict(self.program.settings), **self.settings}
-        if settings.get("engine") != "grpcio" or settings.keys() & {"listen-client-http-urls", "proxy"}:
-            return self.client_port
-        self._http_reservation = self._http_reservation or reserve_port()
-        return int(self._http_reservation.getsockname()[1])
-
-    @property
-    def http_endpoint(self) -> str:
-        return f"{self.address}:{self.http_port}"
-
-    def release_http_port(self) -> None:
-        if self._http_reservation is not None:
-            self._http_reservation.close()
-
     def chosen_settings(self) -> dict[str, object]:
-        """The settings of the program and the test, and the URL of `http_port`."""
-        chosen = {**dict(self.program.settings), **self.settings}
-        if self.http_port != self.client_port:
-            scheme = "https" if f"https://{self.endpoint}" in str(chosen.get("listen-client-urls")) else "http"
-            chosen["listen-client-http-urls"] = f"{scheme}://{self.http_endpoint}"
-        return chosen
+        """The settings of the program and the test."""
+        return {**dict(self.program.settings), **self.settings}
 
     @property
     def peer_port(self) -> int:
@@ -283,7 +261,6 @@ class Server:
         self.kill()
         self.client_reservation.close()
         self.peer_reservation.close()
-        self.release_http_port()
         if self.log_path.exists() and "ACTCD_FAIL_STOP" not in self.environment:
             assert b"call-crashed" not in self.log_path.read_bytes(), self.log_tail(16_000)
 
@@ -298,7 +275,7 @@ class Server:
 
     def page(self, path: str, method: str = "GET", timeout_s: float = 10.0) -> tuple[int, bytes]:
         """Return the status and body of a page; status 0 without an answer."""
-        connection = HTTPConnection(self.address, self.http_port, timeout=timeout_s)
+        connection = HTTPConnection(self.address, self.client_port, timeout=timeout_s)
         try:
             connection.request(method, path)
             answer = connection.getresponse()

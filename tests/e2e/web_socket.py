@@ -78,7 +78,7 @@ class Socket:
 @contextmanager
 def opened(server: Server, path: str, **headers: str) -> Iterator[Socket]:
     """Open a socket on *path*."""
-    with socket.create_connection(("127.0.0.1", server.http_port), 10.0) as connection:
+    with socket.create_connection(("127.0.0.1", server.client_port), 10.0) as connection:
         client = Socket(connection)
         status, answer = client.shake(path, **headers)
         assert status == 101

@@ -42,7 +42,7 @@ def _measure(bench: Bench) -> Mapping[str, float]:
             clients = [partial(HTTPSConnection, *reservation.getsockname(), context=each) for each in contexts]
             figures[name] = _request_ms(server, clients, "/version")
         for name, path in PAGES.items():
-            figures[name] = _request_ms(server, [partial(HTTPConnection, server.http_endpoint)], path)
+            figures[name] = _request_ms(server, [partial(HTTPConnection, server.endpoint)], path)
         return figures | {COMMAND: _command_ms(server)}
 
 

@@ -20,7 +20,7 @@ def row() -> Row:
 
 def _measure(bench: Bench) -> Mapping[str, float]:
     options = ["--h1", f"--clients={CONNECTIONS_COUNT}", "--header=content-type: application/json"]
-    seconds, url = max(bench.seconds, SECONDS_MIN), f"http://{bench.server.http_endpoint}/v3/kv/"
+    seconds, url = max(bench.seconds, SECONDS_MIN), f"http://{bench.server.endpoint}/v3/kv/"
     rates = [
         h2load.post(url + name, json.dumps(body).encode(), options, seconds, bench.directory).requests_per_s
         for name, body in BODIES.items()

@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.daemon.listeners.sockets import ListenError, bind_host, file_of, listen, remove_file
+from actcd.daemon.listeners.sockets import ListenError, file_of, remove_file
 from actcd.daemon.logging.logger import newest_lines
 from actcd.daemon.process.pprof import PROFILES
-from actcd.daemon.process.rlimit import connections_max, descriptor_max
+from actcd.daemon.process.rlimit import descriptor_max
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import Engine, Limits, Routes
 from actcd.net.tls.handshake import TlsPolicy
@@ -19,7 +18,9 @@ from actcd.services.gateway.handler import STREAM_PATHS
 from actcd.services.http.access_control import HttpOptions, ListenerRole
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import Callable, Sequence
+    from pathlib import Path
 
     import structlog
 
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
     from actcd.config.schema import Config
     from actcd.config.urls import Url
     from actcd.daemon.tls.load import MemberTls
-    from actcd.net.grpcio.engine import GrpcioListener
     from actcd.net.grpcio.port import GrpcioPort
     from actcd.net.rpc import HttpHandler
     from actcd.net.server_state import TakeOver
@@ -52,11 +52,13 @@ class ClientListener(NamedTuple):
 
     urls: tuple[Url, ...]
     """One URL, or two with the same address: with and without TLS."""
-    socket: socket.socket | GrpcioPort | None
-    """The bound and listening socket, or grpcio's.  None in simulations."""
+    socket: socket.socket | None
+    """The bound and listening socket.  None in simulations."""
     serves: ListenerRole = ListenerRole.ALL
     security: TlsPolicy | None = None
     """The listener's TLS policy; None without TLS."""
+    grpcio: GrpcioPort | None = None
+    """Where the listener relays gRPC to; None if it serves gRPC itself."""
 
 
 class PeerListener(NamedTuple):
@@ -69,7 +71,7 @@ class PeerListener(NamedTuple):
 def client_places(config: Config) -> list[tuple[tuple[Url, ...], ListenerRole]]:
     """Return the URLs of each client listener, and what it serves.  URLs with the same address share a listener."""
     member = config.member
-    main = ListenerRole.GRPC if member.listen_client_http_urls or config.own.engine == "grpcio" else ListenerRole.ALL
+    main = ListenerRole.GRPC if member.listen_client_http_urls else ListenerRole.ALL
     wanted = [
         *((url, main) for url in member.listen_client_urls),
         *((url, ListenerRole.HTTP) for url in member.listen_client_http_urls),
@@ -119,38 +121,6 @@ def http_options(
         reflection=config.own.enable_grpc_reflection,
         is_local=bool(urls) and all(url.is_loopback for url in urls),
     )
-
-
-class GrpcioEngine(Engine):
-    """An Engine for a grpcio listener."""
-
-    def __init__(self, listener: GrpcioListener) -> None:
-        self._listener = listener
-
-    @property
-    @override
-    def delivering(self) -> bool:
-        return self._listener.delivering
-
-    @override
-    async def start(self) -> None:
-        self._listener.start()
-
-    @override
-    def forget_routes(self) -> None:
-        pass  # each call is looked up
-
-    @override
-    def flush(self) -> None:
-        pass  # grpcio flushes its output itself
-
-    @override
-    async def drain(self, timeout_s: float) -> None:
-        await self._listener.drain(timeout_s)
-
-    @override
-    async def close(self) -> None:
-        await self._listener.close()
 
 
 class NativeEngine(Engine):
@@ -270,43 +240,29 @@ def make_client_engine(
     """Return the engine of one client listener."""
     crashed, bound, security = partial(fatal, "ServeActor"), listening.socket, listening.security
     assert bound is not None
-    if not isinstance(bound, socket.socket):
-        from actcd.net.grpcio.engine import GrpcioListener  # the default engine must work without it
+    new_listener: Callable[..., NativeListener] = NativeListener
+    if listening.grpcio is not None:
+        from actcd.net.grpcio.listener import GrpcioListener  # the default engine must work without it
 
-        return GrpcioEngine(GrpcioListener(bound, routes, fatal=crashed, on_batch_end=on_batch_end))
+        new_listener = partial(GrpcioListener, listening.grpcio)
     limits = client_limits(config, listening.serves)
-    native = NativeListener(routes, http, limits, logger, fatal=crashed, on_batch_end=on_batch_end, security=security)
-    return NativeEngine([(native, bound)])
+    listener = new_listener(routes, http, limits, logger, fatal=crashed, on_batch_end=on_batch_end, security=security)
+    return NativeEngine([(listener, bound)])
 
 
-def listen_with_grpcio(config: Config, url: Url, security: TlsPolicy | None) -> GrpcioPort:
-    """Return grpcio's port for *url*.  Raises ListenError."""
-    reuse_port = config.member.socket_reuse_port
-    # grpcio takes no existing socket, gives no reason for a failure, and would remove a Unix socket that is in use.
-    with listen(url, reuse_port=reuse_port) as trial:
-        remove_file(file_of(trial))
-    limits = client_limits(config)._replace(connections_max=connections_max(len(client_places(config))))
+def listen_with_grpcio(config: Config, folder: Path) -> GrpcioPort:
+    """Return grpcio's port for one listener.  It uses *folder* if no temporary one is writable.  Raises ListenError."""
     try:
-        from actcd.net.grpcio.port import GrpcioPort  # the default engine must work without these
-        from actcd.net.grpcio.tls import credentials
+        from actcd.net.grpcio.port import GrpcioPort  # the default engine must work without it
 
-        tls = None if security is None else credentials(security.tls)
-        return GrpcioPort(grpcio_address(url), limits, tls, reuse_port=reuse_port)
+        return GrpcioPort(client_limits(config), folder)
     except OSError as error:
-        raise ListenError(f"cannot listen on {url}: {error}") from error
+        raise ListenError(f"engine: grpcio cannot create its private socket: {error}") from error
     except (ImportError, AttributeError, TypeError) as error:
         raise ListenError(
             f"engine: grpcio needs private names that the installed grpcio lacks ({error}). "
             "Remove that setting, or install an earlier grpcio"
         ) from error
-
-
-def grpcio_address(url: Url) -> str:
-    """Return *url* in grpcio's format."""
-    if url.is_unix:
-        return f"unix:{url.host}{url.path}"
-    host = bind_host(url)
-    return f"[{host}]:{url.port}" if ":" in host else f"{host}:{url.port}"
 
 
 def make_peer_engine(

@@ -49,9 +49,6 @@ MESSAGES: Final = {
     "config-auto-tls-ignored": "a certificate is configured, so none is generated",
     "config-bbolt-setting": ("tunes etcd's bbolt; LevelDB needs no such setting, so it has no effect"),
     "config-bcrypt-cost": ("the cost of hashing passwords is not from 4 to 31; the default is used"),
-    "config-no-http": (
-        "engine grpcio serves no HTTP: the JSON gateway, the console, /health and /metrics need another port"
-    ),
     "config-pinning-unused": "pin-actors has no effect without dispatcher: threads",
     "config-checkpoints-not-persisted": (
         "LeaseCheckpoint without LeaseCheckpointPersist loses checkpoints at a restart"

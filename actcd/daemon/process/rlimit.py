@@ -20,9 +20,6 @@ RESERVED_MIN = 150
 SPARE_MIN = 120
 """Descriptors that clients leave free, besides those in use; at most a fifth of a low limit."""
 
-CONNECTIONS_MAX = 100_000
-"""Limit of one listener, even if more files could be open."""
-
 UNLIMITED_FILES = 10_240
 """The limit to use if there is no hard one, as on macOS.  Its kernel has a limit of its own, which is at least this."""
 
@@ -56,16 +53,3 @@ def descriptor_max(spare_share: float = 1.0) -> int:
     if limit == resource.RLIM_INFINITY:
         return 0
     return limit - 1 - int(spare_share * min(max(SPARE_MIN, limit // 10), limit // 5))
-
-
-def connections_max(listeners: int) -> int:
-    """Return the limit of connections for each of *listeners* grpcio listeners.
-
-    grpcio hides its descriptors, so `descriptor_max` cannot limit them.
-    """
-    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-    if limit == resource.RLIM_INFINITY:
-        return CONNECTIONS_MAX
-    # LevelDB keeps up to a fifth of the limit open for its tables.
-    free = limit - max(RESERVED_MIN, limit // 4)
-    return max(1, min(CONNECTIONS_MAX, free // max(1, listeners)))

@@ -10,7 +10,6 @@ import base64
 import time
 from collections import deque
 from typing import TYPE_CHECKING, Final
-from urllib.parse import unquote
 
 from actcd.net import supervision
 from actcd.net.grpcio.internals import (
@@ -24,6 +23,7 @@ from actcd.net.grpcio.internals import (
 )
 from actcd.net.http2.grpc_unary import DEADLINE, NO_MESSAGE
 from actcd.net.http2.lifecycle import CANCELED
+from actcd.net.http2.writer import COUNTED_BYTES_MAX
 from actcd.net.rpc import CRASHED, OK, ClosedStreamHandler, Status, StreamHandler, message_too_large
 from actcd.net.rpc_counters import UNKNOWN
 
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
     from actcd.net.grpcio.completions import Completions
     from actcd.net.grpcio.internals import BatchOperationEvent, Call, RequestCallEvent
+    from actcd.net.grpcio.relay import Relay
     from actcd.net.rpc import Routes, StreamMethod, UnaryMethod
     from actcd.net.rpc_counters import RpcCounters
 
@@ -47,12 +48,10 @@ class OpenCalls:
         self.events = events
         self.routes = routes
         self.message_bytes_max = message_bytes_max
-        self.count = 0
         self.unfollowed: set[GrpcioCall] = set()
         self._has_timer = False
 
     def add(self, call: GrpcioCall) -> None:
-        self.count += 1
         self.unfollowed.add(call)
         if not self._has_timer:
             self._has_timer = True
@@ -72,17 +71,16 @@ class GrpcioCall:
     """Caller, metadata, deadline and end of a call: the common part of unary and streaming calls."""
 
     def __init__(
-        self, method: str, accepted: RequestCallEvent, common_name: str | None, calls: OpenCalls, tallies: RpcCounters
+        self, method: str, accepted: RequestCallEvent, relay: Relay, calls: OpenCalls, tallies: RpcCounters
     ) -> None:
         call = accepted.call
         self.method = method
         self.done = self.is_old = False
-        self.common_name = common_name
+        self.peer, self.common_name = relay.caller
+        self._relay = relay
         self.metadata = metadata = _metadata(accepted)
         versions = metadata.get(tallies.version_field.decode())
         self.tally = tallies.find(method, versions[0] if versions else UNKNOWN)
-        peer = call.peer().decode().partition(":")[2]  # without the prefix, such as ipv4:
-        self.peer = unquote(peer) if "%" in peer else peer
         wall_s = accepted.call_details.deadline
         self.deadline_s = wall_s - time.time() + calls.events.loop.time() if wall_s < NO_DEADLINE_S else None
         self._call: Call | None = call
@@ -111,7 +109,6 @@ class GrpcioCall:
 
     def _closed(self, _event: BatchOperationEvent) -> None:
         self._call = None  # a service may keep this object
-        self._calls.count -= 1
 
     def _why_left(self) -> Status:
         is_late = self.deadline_s is not None and self._calls.events.loop.time() >= self.deadline_s
@@ -124,6 +121,9 @@ class GrpcioUnary(GrpcioCall):
     _unary: UnaryMethod | None = None
     """The method, until it gets the request."""
     _on_cancelled: Callable[[], None] | None = None
+    _request: bytes | None = None
+    _counted_bytes = 0
+    """How much of the response counts as congestion of the connection, until grpcio has sent it."""
 
     def serve(self, unary: UnaryMethod) -> None:
         """Pass the request to the service when it has arrived."""
@@ -131,7 +131,12 @@ class GrpcioUnary(GrpcioCall):
         self._start((receive_message(0),), self._received)
 
     def _received(self, event: BatchOperationEvent) -> None:
-        request = event.batch_operations[0].message()
+        self._request = event.batch_operations[0].message()
+        if self.done or not self._relay.holds(self):
+            self.deliver()
+
+    def deliver(self) -> None:
+        request, self._request = self._request, None
         unary, self._unary = self._unary, None
         if request is None or self.done:  # mostly, the call was cancelled, or grpcio has rejected its message
             self.done = True
@@ -154,6 +159,8 @@ class GrpcioUnary(GrpcioCall):
     def reply(self, message: bytes) -> None:
         if self._end(OK):
             self.tally.sent_bytes += len(message)
+            self._counted_bytes = min(len(message), COUNTED_BYTES_MAX)
+            self._relay.count_queued(self._counted_bytes)
             self.follow((send_headers(None, 0), send_message(message, 0), send_status(None, 0, b"", 0)))
 
     def fail(self, status: Status) -> None:
@@ -176,6 +183,8 @@ class GrpcioUnary(GrpcioCall):
 
     def _closed(self, _event: BatchOperationEvent) -> None:
         super()._closed(_event)
+        self._relay.held.pop(self, None)
+        self._relay.count_queued(-self._counted_bytes)
         if not self.done and self._unary is None:
             self._notify_cancelled()
             self._end(self._why_left())

@@ -15,8 +15,6 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    import grpc
-
 P = TypeVar("P", bound=type)
 
 _cygrpc: Final[Any] = import_module("grpc._cython.cygrpc")
@@ -94,8 +92,8 @@ class CompletionQueue(Protocol):
 class Server(Protocol):
     def register_completion_queue(self, queue: CompletionQueue) -> None: ...
 
-    def add_http2_port(self, address: bytes, credentials: object) -> int:
-        """Bind and listen; return the port, or 0."""
+    def add_http2_port(self, address: bytes) -> int:
+        """Bind and listen; return 0 if that fails."""
 
     def start(self, *, backup_queue: bool) -> None: ...
 
@@ -119,7 +117,6 @@ LOGGER: Final = "grpc._cython.cygrpc"
 new_queue: Final[Callable[[], CompletionQueue]] = _cygrpc.CompletionQueue
 new_server: Final[Callable[[list[tuple[str, int]], bool], Server]] = _cygrpc.Server
 """Takes the options, and whether to use xDS."""
-auth_context: Final[Callable[[Call], dict[bytes, list[bytes]]]] = _cygrpc.auth_context
 
 # Operations.  None stands for metadata, and the last argument has the flags.
 receive_message: Final[Callable[[int], ReceiveMessageOperation]] = _cygrpc.ReceiveMessageOperation
@@ -127,8 +124,3 @@ receive_close: Final[Callable[[int], object]] = _cygrpc.ReceiveCloseOnServerOper
 send_headers: Final[Callable[[None, int], object]] = _cygrpc.SendInitialMetadataOperation
 send_message: Final[Callable[[bytes, int], object]] = _cygrpc.SendMessageOperation
 send_status: Final[Callable[[None, int, bytes, int], object]] = _cygrpc.SendStatusFromServerOperation
-
-
-def unwrapped(credentials: grpc.ServerCredentials | None) -> object:
-    """Return *credentials* in the form that `add_http2_port` takes."""
-    return credentials and credentials._credentials  # type: ignore[attr-defined]  # noqa: SLF001

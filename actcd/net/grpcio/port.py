@@ -1,22 +1,21 @@
-"""A server of grpcio with its bound port.  Clients that connect wait until a GrpcioListener serves them."""
+"""A server of grpcio with its private socket, to which only relays connect."""
 
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
+from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.net.grpcio import internals
-from actcd.net.keep_alive import keep_port_alive
+from actcd.net.grpcio.address import PrivateAddress
+from actcd.net.http2.stream import WIDE_WINDOW_BYTES
 
 if TYPE_CHECKING:
-    import grpc
-
     from actcd.net.rpc import Limits
 
-PING_STRIKES_MAX: Final = 2
-UNACCEPTED_MAX: Final = 50_000
-UNACCEPTED_S_MAX: Final = 3600
-"""How many calls may wait in grpcio to be accepted, and how long.  Its defaults are 1,000 calls and 30 s."""
+TEMPORARY_FOLDERS = (Path("/dev/shm"), Path("/tmp"))  # noqa: S108 - the socket gets a private folder in one of them
+UNLIMITED: Final = 0x7FFFFFFF
 OVERSIZE_FACTOR: Final = 4
 """grpcio passes on messages up to this multiple of the limit, so that they are rejected with etcd's text."""
 
@@ -25,29 +24,20 @@ logging.getLogger(internals.LOGGER).addFilter(lambda record: record.msg != "Inva
 
 
 class GrpcioPort:
-    """Listens on *address*, HOST:PORT (0: any) or unix:PATH.  Raises OSError; grpcio does not give the reason."""
+    """Listens below a temporary folder, or else below *folder*.  Raises OSError."""
 
-    def __init__(
-        self,
-        address: str,
-        limits: Limits,
-        credentials: grpc.ServerCredentials | None = None,
-        *,
-        reuse_port: bool = False,
-    ) -> None:
-        self.is_secure: Final = credentials is not None
+    def __init__(self, limits: Limits, folder: Path) -> None:
         self.is_started = False
-        self.message_bytes_max: Final = limits.receive_message_bytes_max
         self.queue = internals.new_queue()
-        options = [("grpc.so_reuseport", int(reuse_port)), *_options(limits, is_secure=self.is_secure)]
-        self.server = internals.new_server(options, False)
+        self.server = internals.new_server(_options(limits), False)
         self.server.register_completion_queue(self.queue)
-        self.number: Final = self.server.add_http2_port(address.encode(), internals.unwrapped(credentials))
-        if not self.number:
-            self.close_if_unused()
-            other_cause = ", or does not accept the certificate's kind of key or its key usage" * self.is_secure
-            raise OSError(f"grpcio cannot bind this address{other_cause}")
-        keep_port_alive(self.number)
+        self.address = self._listen(folder)
+
+    def _listen(self, folder: Path) -> PrivateAddress:
+        for parent in TEMPORARY_FOLDERS:
+            with suppress(OSError):  # missing, read-only or full
+                return PrivateAddress(parent, self.server.add_http2_port)
+        return PrivateAddress(folder, self.server.add_http2_port)
 
     def start(self) -> None:
         """Accept connections.  The caller must later shut the server down, and destroy it."""
@@ -66,35 +56,22 @@ class GrpcioPort:
         """Free the server after its shutdown.  grpcio ends its threads with the last server, queue or channel."""
         self.server.destroy()
         del self.server, self.queue
+        self.address.close()
 
 
-def _options(limits: Limits, *, is_secure: bool) -> list[tuple[str, int]]:
-    options = [
+def _options(limits: Limits) -> list[tuple[str, int]]:
+    return [
         ("grpc.enable_channelz", 0),
-        ("grpc.server_handshake_timeout_ms", int(limits.header_timeout_s * 1000)),
-        ("grpc.max_allowed_incoming_connections", limits.connections_max),
-        ("grpc.server.max_pending_requests", UNACCEPTED_MAX),
-        ("grpc.server.max_pending_requests_hard_limit", UNACCEPTED_MAX),
-        ("grpc.server_max_unrequested_time_in_server", UNACCEPTED_S_MAX),
-        ("grpc.max_receive_message_length", OVERSIZE_FACTOR * limits.receive_message_bytes_max),
+        ("grpc.max_receive_message_length", min(OVERSIZE_FACTOR * limits.receive_message_bytes_max, UNLIMITED)),
         ("grpc.max_send_message_length", -1),
-        ("grpc.max_metadata_size", limits.header_list_bytes_max),
-        ("grpc.http2.min_ping_interval_without_data_ms", int(limits.keepalive_min_time_s * 1000)),
-        ("grpc.http2.max_ping_strikes", 0 if is_secure else PING_STRIKES_MAX),  # 0: no limit
+        # Fixed windows, which the relay announces.
+        ("grpc.http2.bdp_probe", 0),
+        ("grpc.http2.lookahead_bytes", WIDE_WINDOW_BYTES),
+        # The relay enforces these limits.  A ping of grpcio would wait behind the responses for a slow client.
+        ("grpc.max_metadata_size", 2 * limits.header_list_bytes_max),
+        ("grpc.server.max_pending_requests", UNLIMITED),
+        ("grpc.server.max_pending_requests_hard_limit", UNLIMITED),
+        ("grpc.server_max_unrequested_time_in_server", UNLIMITED),
+        ("grpc.keepalive_time_ms", UNLIMITED),
+        ("grpc.http2.ping_timeout_ms", UNLIMITED),
     ]
-    if limits.concurrent_streams_max < 0x7FFFFFFF:
-        options.append(("grpc.max_concurrent_streams", limits.concurrent_streams_max))
-        # grpcio would also count ended calls that are not freed yet, and so refuse clients that keep to the limit.
-        options.append(("grpc.http.overload_protection", 0))
-    if limits.keepalive_interval_s:
-        timeout_ms = int((limits.keepalive_timeout_s or 20.0) * 1000)
-        # By default grpcio pings only clients with open calls, at most twice without data, and waits a minute for
-        # the acknowledgement.
-        options += [
-            ("grpc.keepalive_time_ms", int(limits.keepalive_interval_s * 1000)),
-            ("grpc.keepalive_timeout_ms", timeout_ms),
-            ("grpc.http2.ping_timeout_ms", timeout_ms),
-            ("grpc.keepalive_permit_without_calls", 1),
-            ("grpc.http2.max_pings_without_data", 0),
-        ]
-    return [(name, min(value, 0x7FFFFFFF)) for name, value in options]

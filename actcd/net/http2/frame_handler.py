@@ -43,12 +43,12 @@ TIMEOUTS_MAX: Final = 4096
 class FrameHandler(ConnectionLifecycle):
     """The receiving half of a connection; Http2Connection adds the read buffer and the hot path."""
 
-    def __init__(self, server: ServerState, transport: asyncio.Transport) -> None:
+    def __init__(self, server: ServerState, transport: asyncio.Transport, window_bytes: int) -> None:
         super().__init__(server, transport)
         limits = server.limits
         self.block_cache: HeaderBlockCache[Request] = HeaderBlockCache()
         self.ids_skipped = False
-        self.receive_window = CONNECTION_WINDOW_BYTES
+        self.receive_window = window_bytes
         self.buffered_bytes = 0
         self.stream_window_min = 0
         """The lowest legal value of a stream's receive window; negative once the windows have been wide."""
@@ -73,7 +73,7 @@ class FrameHandler(ConnectionLifecycle):
         if limits.concurrent_streams_max < 0xFFFFFFFF:
             settings[frames.SETTINGS_MAX_CONCURRENT_STREAMS] = limits.concurrent_streams_max
         self.out.append(frames.settings_frame(settings))
-        increment = CONNECTION_WINDOW_BYTES - frames.WINDOW_BYTES_DEFAULT
+        increment = window_bytes - frames.WINDOW_BYTES_DEFAULT
         self.out.append(frames.window_update_frame(0, increment))
         self.schedule_flush()
 
@@ -176,7 +176,7 @@ class FrameHandler(ConnectionLifecycle):
         if stream_id > self.last_stream_id + 2:
             self.ids_skipped = True
         self.last_stream_id = stream_id
-        found = self._find(block) or self._decode_new(block)
+        found = self._find(block) or self.decode_new(block)
         if self.goaway_id is not None:
             self.remember_reset(stream_id)
             return
@@ -186,13 +186,16 @@ class FrameHandler(ConnectionLifecycle):
             self.charge(guard.OVERSIZED_COST)
             refuse_oversized(self, stream_id, ended)
         else:
-            open_stream(self, stream_id, found[0], found[1], ended)
+            self.open_stream(stream_id, found[0], found[1], ended)
+
+    def open_stream(self, stream_id: int, request: Request, timeout_s: float | Status | None, ended: bool) -> None:
+        open_stream(self, stream_id, request, timeout_s, ended)
 
     def _find(self, block: bytes) -> tuple[Request, float | None] | None:
         request = self.block_cache.whole.get(block)
         return self.find_timed(block) if request is None else (request, None)
 
-    def _decode_new(self, block: bytes) -> tuple[Request, float | Status | None] | None:
+    def decode_new(self, block: bytes) -> tuple[Request, float | Status | None] | None:
         """Decode a new block, and cache it if it can be reused; None if its header list is too large."""
         decoded = self._decode(block)
         if decoded.size_bytes > self.server.limits.header_list_bytes_max:
@@ -262,9 +265,12 @@ class FrameHandler(ConnectionLifecycle):
             self.charge(guard.SETTINGS_COST + len(self.streams) // guard.STREAMS_PER_SETTINGS_COST)
         self._written_at_settings = self.written_bytes
         self.apply_settings(frames.parse_settings(payload))
-        self.out.append(frames.SETTINGS_ACK)
+        self.acknowledge_settings()
         if self.greeted_at_s is None:
             self.settings_received()
+
+    def acknowledge_settings(self) -> None:
+        self.out.append(frames.SETTINGS_ACK)
 
     def _push_promise(self, _flags: int, _stream_id: int, _payload: bytes) -> None:
         raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "PUSH_PROMISE from a client")

@@ -6,7 +6,7 @@ grpc-go's server; errors follow RFC 9113, section 5.4.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol
 
 from actcd.net import supervision
 from actcd.net.http2 import frames
@@ -36,6 +36,11 @@ _DRAIN_PING: Final = b"draining"
 CANCELED: Final = Status(Code.CANCELLED, "context canceled")
 
 
+class Deliverable(Protocol):
+    def deliver(self) -> None:
+        """Pass the request to the service."""
+
+
 class ConnectionLifecycle(ConnectionWriter):
     """State of a connection as a whole, apart from its frames."""
 
@@ -54,7 +59,7 @@ class ConnectionLifecycle(ConnectionWriter):
         """Ids of streams that we have reset, each with the number of its late frames, which are ignored."""
         self._pinged_at_s: float | None = None
         self.uploads = Uploads()
-        self.held: dict[Http2Stream, None] = {}
+        self.held: dict[Deliverable, None] = {}
         """The streams whose requests wait because too much output is queued, oldest first."""
         self._congested_peer = ""
         self._draining = False
@@ -87,7 +92,7 @@ class ConnectionLifecycle(ConnectionWriter):
         if self.held and before > QUEUED_BYTES_MAX >= self.queued_bytes:
             self.server.call_at_turn_end(self.abort, self._release_held)
 
-    def holds(self, stream: Http2Stream) -> bool:
+    def holds(self, stream: Deliverable) -> bool:
         """Return whether the request of *stream* has to wait.  If so, its `deliver` is called later."""
         if self.queued_bytes <= QUEUED_BYTES_MAX:
             return False

@@ -42,6 +42,7 @@ class Request:
         "fields",
         "grpc",
         "is_gzip",
+        "literal_block",
         "metadata_fields",
         "method",
         "path",
@@ -58,6 +59,8 @@ class Request:
         self.method: Final = pseudo.get(b":method", b"").decode("latin-1")
         self.path: Final = _text(pseudo.get(b":path", b""))
         self.metadata_fields: Mapping[str, Sequence[str]] | None = None  # created on first use
+        self.literal_block = b""
+        """The fields as a relay encodes them, once it has."""
         self.authority: Final = _text(pseudo.get(b":authority", b""))
         self.content_length: int | None = None
         self.encoding = "identity"

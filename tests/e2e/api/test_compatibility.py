@@ -32,7 +32,7 @@ def test_every_page_of_etcd_is_served(tmp_path):
         member.kill()
         member.settings = {**member.settings, "enable-pprof": True, "log-level": "debug"}
         cluster.restart(member)
-        ports = (member.http_port, member.peer_port)
+        ports = (member.client_port, member.peer_port)
         assert [page(port, "/unknown").status for port in ports] == [404, 404]
         unknown = {page(port, "/unknown").body for port in ports}
         assert [path for path in OF_ETCD["pages"] if {page(port, path).body for port in ports} <= unknown] == []

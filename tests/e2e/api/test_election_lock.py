@@ -231,7 +231,7 @@ def text(value: bytes) -> str:
 
 def gateway_story(side: Side) -> list[object]:
     """An election and a lock over HTTP, with a waiter that disconnects."""
-    port = side.server.http_port
+    port = side.server.client_port
     side.grant(47)
     told: list[object] = [post(port, "/v3/election/campaign", {"name": text(b"g"), "lease": "47", "value": text(b"v")})]
     told.append(post(port, "/v3/election/leader", {"name": text(b"g")}))

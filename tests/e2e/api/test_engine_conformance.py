@@ -10,209 +10,35 @@ import json
 import shutil
 import socket
 import subprocess
-import threading
-import time
 from concurrent.futures import ThreadPoolExecutor
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import grpc
 import hpack
 import pytest
 import structlog
 
-from actcd.net import supervision
-from actcd.net.grpcio.engine import GrpcioListener
-from actcd.net.grpcio.port import GrpcioPort
-from actcd.net.http2 import frames
 from actcd.net.listener import NativeListener
-from actcd.net.rpc import OK, Call, Code, HttpRequest, HttpResponder, Limits, Routes, Status, Stream
+from actcd.net.rpc import OK, Code, Limits
+from tests.e2e.api.echo_engine import (
+    MEBIBYTE,
+    WAIT_S,
+    EchoService,
+    Engine,
+    error_of,
+    eventually,
+    stream_stream,
+    stream_unary,
+    unary_stream,
+    unary_unary,
+)
 from tests.fuzz.odd import wire
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Iterator
+    from collections.abc import Iterator
 
 pytestmark = pytest.mark.e2e
-
-T = TypeVar("T")
-WAIT_S = 20.0
-MEBIBYTE = 1024 * 1024
-
-
-class EchoService:
-    """Answers calls in every possible way. *ends* has the final status of each stream."""
-
-    def __init__(self) -> None:
-        self.ends: SimpleQueue[Status] = SimpleQueue()
-        self.held: list[Call] = []
-        self.unsent_bytes_seen = 0
-        self._later: list[tuple[Call, bytes]] = []
-
-    def routes(self) -> Routes:
-        return Routes(
-            unary={
-                "/test.Echo/Echo": lambda call, message: call.reply(message),
-                "/test.Echo/Later": lambda call, message: self._later.append((call, message)),
-                "/test.Echo/Never": lambda call, message: self.held.append(call),
-                "/test.Echo/Fail": _fail,
-                "/test.Echo/Describe": _describe,
-                "/test.Echo/Twice": _twice,
-                "/test.Echo/Raise": _raise,
-            },
-            streams={
-                "/test.Echo/Bidi": lambda stream: Bidi(self, stream),
-                "/test.Echo/Open": lambda stream: Open(self, stream),
-                "/test.Echo/Count": lambda stream: Count(self, stream),
-                "/test.Echo/Sum": lambda stream: Sum(self, stream),
-                "/test.Echo/Paused": lambda stream: Paused(self, stream),
-            },
-        )
-
-    def on_batch_end(self) -> None:
-        later, self._later = self._later, []
-        for call, message in later:
-            call.reply(message)
-
-
-def _fail(call: Call, message: bytes) -> None:
-    code, text = json.loads(message)
-    call.fail(Status(Code(code), text))
-
-
-def _describe(call: Call, _message: bytes) -> None:
-    metadata = {name: list(values) for name, values in call.metadata.items()}
-    has_deadline = call.deadline_s is not None
-    described = {"method": call.method, "metadata": metadata, "peer": call.peer, "deadline": has_deadline}
-    call.reply(json.dumps(described).encode())
-
-
-def _twice(call: Call, message: bytes) -> None:
-    call.reply(message)
-    call.reply(b"again")
-    call.fail(Status(Code.INTERNAL, "too late"))
-
-
-def _raise(call: Call, message: bytes) -> None:
-    raise ZeroDivisionError(message.decode())
-
-
-class Bidi:
-    """Echoes each message, and finishes at the half close."""
-
-    def __init__(self, service: EchoService, stream: Stream) -> None:
-        self.service = service
-        self.stream = stream
-
-    def on_message(self, message: bytes) -> None:
-        self.stream.send(message)
-
-    def on_half_close(self) -> None:
-        self.stream.finish()
-
-    def on_drained(self) -> None:
-        pass
-
-    def on_closed(self, status: Status) -> None:
-        self.service.ends.put(status)
-
-
-class Open(Bidi):
-    """Echoes each message, but does not finish: in grpcio a cancelled stream may look half closed at first."""
-
-    def on_half_close(self) -> None:
-        pass
-
-
-class Count(Bidi):
-    """Sends the requested number of messages of the requested size, no faster than the client reads them."""
-
-    def on_message(self, message: bytes) -> None:
-        self.left, self.size = json.loads(message)
-        self.on_drained()
-
-    def on_half_close(self) -> None:
-        pass
-
-    def on_drained(self) -> None:
-        while self.left and self.stream.unsent_bytes < MEBIBYTE:
-            self.left -= 1
-            self.stream.send(bytes(self.size))
-            self.service.unsent_bytes_seen = max(self.service.unsent_bytes_seen, self.stream.unsent_bytes)
-        if not self.left:
-            self.stream.finish()
-
-
-class Sum(Bidi):
-    """Adds up the sizes of the client's messages, and answers at the half close."""
-
-    total = 0
-
-    def on_message(self, message: bytes) -> None:
-        self.total += len(message)
-
-    def on_half_close(self) -> None:
-        self.stream.send(str(self.total).encode())
-        self.stream.finish()
-
-
-class Paused(Bidi):
-    """Pauses reading after each message until the loop's next turn. Messages must still arrive one by one."""
-
-    def on_message(self, message: bytes) -> None:
-        self.stream.send(message)
-        self.stream.pause_reading()
-        asyncio.get_running_loop().call_soon(self.stream.resume_reading)
-
-
-def answer_http(request: HttpRequest, responder: HttpResponder) -> None:
-    """Answer with a description of the request."""
-    described = {"method": request.method, "path": request.path, "query": request.query, "size": len(request.body)}
-    responder.reply(200, [("content-type", "application/json")], json.dumps(described).encode())
-
-
-class Engine:
-    """A running listener and its event loop."""
-
-    def __init__(self, kind: str, limits: Limits | None = None) -> None:
-        self.kind = kind
-        self.service = EchoService()
-        self.faults: SimpleQueue[BaseException] = SimpleQueue()
-        self.loop = asyncio.new_event_loop()
-        self._thread = threading.Thread(target=self.loop.run_forever)
-        self._thread.start()
-        self.loop.call_soon_threadsafe(supervision.set_supervisor, self.faults.put)
-        routes, limits, on_batch_end = self.service.routes(), limits or Limits(), self.service.on_batch_end
-        self.listener: NativeListener | GrpcioListener
-        if kind == "grpcio":
-            port = GrpcioPort("127.0.0.1:0", limits)
-
-            async def start():
-                self.listener = GrpcioListener(port, routes, fatal=self.faults.put, on_batch_end=on_batch_end)
-                self.listener.start()
-
-            self.port = port.number
-            self.run(start())
-        else:
-            log = structlog.get_logger()
-            native = NativeListener(routes, answer_http, limits, log, fatal=self.faults.put, on_batch_end=on_batch_end)
-            self.listener = native
-            bound = socket.create_server(("127.0.0.1", 0))
-            self.port = bound.getsockname()[1]
-            self.run(native.start([bound]))
-
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
-        return asyncio.run_coroutine_threadsafe(work, self.loop).result(WAIT_S)
-
-    def stop(self) -> None:
-        self.run(self.listener.close())
-        self.loop.call_soon_threadsafe(self.loop.stop)
-        self._thread.join(WAIT_S)
-        self.loop.close()
-
-    def channel(self, **options: int) -> grpc.Channel:
-        arguments = [(f"grpc.{name}", value) for name, value in options.items()]
-        unlimited = [("grpc.max_receive_message_length", -1), ("grpc.use_local_subchannel_pool", 1)]
-        return grpc.insecure_channel(f"127.0.0.1:{self.port}", options=[*unlimited, *arguments])
 
 
 @pytest.fixture(params=["native", "grpcio"])
@@ -223,48 +49,9 @@ def engine(request: pytest.FixtureRequest) -> Iterator[Engine]:
 
 
 @pytest.fixture
-def native() -> Iterator[Engine]:
-    running = Engine("native")
-    yield running
-    running.stop()
-
-
-@pytest.fixture
 def channel(engine: Engine) -> Iterator[grpc.Channel]:
     with engine.channel() as opened:
         yield opened
-
-
-def unary_unary(channel: grpc.Channel, method: str) -> grpc.UnaryUnaryMultiCallable[bytes, bytes]:
-    return channel.unary_unary(f"/test.Echo/{method}", None, None)
-
-
-def unary_stream(channel: grpc.Channel, method: str) -> grpc.UnaryStreamMultiCallable[bytes, bytes]:
-    return channel.unary_stream(f"/test.Echo/{method}", None, None)
-
-
-def stream_unary(channel: grpc.Channel, method: str) -> grpc.StreamUnaryMultiCallable[bytes, bytes]:
-    return channel.stream_unary(f"/test.Echo/{method}", None, None)
-
-
-def stream_stream(channel: grpc.Channel, method: str) -> grpc.StreamStreamMultiCallable[bytes, bytes]:
-    return channel.stream_stream(f"/test.Echo/{method}", None, None)
-
-
-def error_of(action: Callable[[], object]) -> tuple[Code, str]:
-    """Return the status that *action* fails with."""
-    with pytest.raises(grpc.RpcError) as caught:
-        action()
-    error: Any = caught.value
-    return Code(error.code().value[0]), error.details() or ""
-
-
-def eventually(condition: Callable[[], bool]) -> None:
-    """Wait until *condition* is true."""
-    deadline = time.monotonic() + WAIT_S
-    while not condition():
-        assert time.monotonic() < deadline, "did not come about in time"
-        time.sleep(0.01)
 
 
 @pytest.mark.parametrize("size", [0, 1, 16_378, 16_379, 70_000, 2_000_000])
@@ -480,58 +267,6 @@ def test_a_drain_answers_open_calls(engine: Engine) -> None:
         assert code in {Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED}
 
 
-def test_a_call_that_follows_the_start_of_a_drain_is_served_by_grpcio(monkeypatch):
-    """Grpcio's own shutdown would cancel it."""
-    monkeypatch.setattr("actcd.net.grpcio.engine.LULL_S", 3.0)
-    engine = Engine("grpcio")
-    try:
-        with engine.channel() as channel:
-            unary_unary(channel, "Echo")(b"", timeout=WAIT_S)
-            draining = asyncio.run_coroutine_threadsafe(engine.listener.drain(WAIT_S), engine.loop)
-            engine.run(asyncio.sleep(0))
-            assert unary_unary(channel, "Echo")(b"late", timeout=WAIT_S) == b"late"
-            assert draining.result(WAIT_S)
-    finally:
-        engine.stop()
-
-
-def test_a_drain_of_grpcio_waits_for_a_client_that_has_not_read_its_goaway(monkeypatch):
-    """On a slow link, the responses of ended calls may still be ahead of it."""
-    monkeypatch.setattr("actcd.net.grpcio.engine.DISCONNECT_S", WAIT_S, raising=False)
-    engine = Engine("grpcio")
-    try:
-        with socket.create_connection(("127.0.0.1", engine.port), WAIT_S) as client:
-            client.sendall(frames.PREFACE + frames.frame(frames.SETTINGS, 0, 0, b""))
-            assert client.recv(1)
-            draining = asyncio.run_coroutine_threadsafe(engine.listener.drain(WAIT_S), engine.loop)
-            with pytest.raises(TimeoutError):
-                draining.result(1)
-        assert draining.result(WAIT_S)
-    finally:
-        engine.stop()
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize("limit", ["UNACCEPTED_MAX", "UNACCEPTED_S_MAX"])
-def test_grpcio_cancels_waiting_calls_beyond_a_limit_and_serves_later_ones(limit, monkeypatch):
-    monkeypatch.setattr(f"actcd.net.grpcio.port.{limit}", 1)
-    is_ignored = limit == "UNACCEPTED_MAX" and tuple(map(int, grpc.__version__.split(".")[:2])) < (1, 82)
-    engine, resumed = Engine("grpcio"), threading.Event()
-    try:
-        with engine.channel() as channel:
-            echo = unary_unary(channel, "Echo")
-            echo(b"", timeout=WAIT_S)
-            engine.loop.call_soon_threadsafe(resumed.wait)
-            calls = [echo.future(b"", timeout=WAIT_S) for _ in range(100)]
-            time.sleep(3)  # the calls age
-            resumed.set()
-            assert {each.code().name for each in calls} == ({"OK"} if is_ignored else {"OK", "CANCELLED"})
-            assert echo(b"later", timeout=WAIT_S) == b"later"
-    finally:
-        resumed.set()
-        engine.stop()
-
-
 @pytest.mark.parametrize("kind", ["native", "grpcio"])
 def test_a_burst_above_the_limit_of_streams_waits_in_its_client(kind):
     engine = Engine(kind, Limits(concurrent_streams_max=10))
@@ -597,12 +332,12 @@ def test_keepalive_pings_are_accepted_while_a_stream_is_in_use(engine: Engine) -
         assert any(answer().endswith(b"too_many_pings") for _ in range(4))
 
 
-def test_http_and_grpc_share_a_port(native: Engine) -> None:
+def test_http_and_grpc_share_a_port(engine: Engine) -> None:
     """One port serves HTTP/1.1 and plain HTTP/2 next to gRPC. The client is curl, which most users have."""
     curl = shutil.which("curl")
     if curl is None:
         pytest.skip("no curl")
-    url = f"http://127.0.0.1:{native.port}/a%20b?q=1"
+    url = f"http://127.0.0.1:{engine.port}/a%20b?q=1"
     for protocol in ("--http1.1", "--http2-prior-knowledge"):
         for body in ((), ("--data-binary", "x" * 70_000), ("-H", "Transfer-Encoding: chunked", "-d", "abc")):
             if protocol != "--http1.1" and "-H" in body:

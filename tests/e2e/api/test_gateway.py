@@ -193,7 +193,7 @@ class Answer(NamedTuple):
 def ask(
     server: Server, method: str, path: str, body: str | None = None, headers: dict[str, str] | None = None
 ) -> Answer:
-    connection = http.client.HTTPConnection("127.0.0.1", server.http_port, timeout=10.0)
+    connection = http.client.HTTPConnection("127.0.0.1", server.client_port, timeout=10.0)
     try:
         connection.request(method, path, None if body is None else body.encode(), headers or {})
         response = connection.getresponse()
@@ -290,7 +290,7 @@ def test_curl_gets_the_same_answers_as_from_etcd(etcd: Server, subject: Server, 
         words = [word.replace("LARGE", str(large)) for word in options]
         heads = tmp_path / server.program.name
         done = subprocess.run(
-            ["curl", "-s", "-D", heads, "--max-time", "10", f"http://{server.http_endpoint}{path}", *words],
+            ["curl", "-s", "-D", heads, "--max-time", "10", f"http://{server.endpoint}{path}", *words],
             capture_output=True,
             check=False,
             timeout=20,
@@ -314,7 +314,7 @@ class Lines:
     """A streaming request without a library. Returns one line for each received chunk."""
 
     def __init__(self, server: Server, path: str, body: str) -> None:
-        self._connection = socket.create_connection(("127.0.0.1", server.http_port), timeout=10.0)
+        self._connection = socket.create_connection(("127.0.0.1", server.client_port), timeout=10.0)
         head = f"POST {path} HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n"
         self._connection.sendall((head + body).encode())
         self._file = self._connection.makefile("rb")
@@ -415,7 +415,7 @@ print("fine")
 def test_etcd3gw_works(subject: Server) -> None:
     """etcd3gw, OpenStack's client, works. It uses only the gateway."""
     run = subprocess.run(
-        [sys.executable, "-W", "ignore", "-c", LIBRARY, str(subject.http_port)],
+        [sys.executable, "-W", "ignore", "-c", LIBRARY, str(subject.client_port)],
         capture_output=True,
         text=True,
         timeout=60,

@@ -186,7 +186,7 @@ class Answer(NamedTuple):
 
 def ask(server: Server, sent: bytes) -> Answer | None:
     """Send exactly these bytes and read one response; None if there is none. Then try a second request."""
-    with socket.create_connection(("127.0.0.1", server.http_port), ANSWER_S) as connection:
+    with socket.create_connection(("127.0.0.1", server.client_port), ANSWER_S) as connection:
         with suppress(OSError):  # rejected before everything was sent; the response can still be read
             connection.sendall(sent)
         received, is_open = b"", False

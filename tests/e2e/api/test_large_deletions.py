@@ -42,7 +42,7 @@ def next_events(responses):
 
 
 def metrics(server):
-    with urlopen(f"http://{server.http_endpoint}/metrics", timeout=TIMEOUT_S) as page:
+    with urlopen(f"http://{server.endpoint}/metrics", timeout=TIMEOUT_S) as page:
         return page.read()
 
 

@@ -130,7 +130,7 @@ def test_handshakes_are_checked_as_in_etcd(
     """Invalid handshakes fail with etcd's statuses, and the subprotocol is returned as in etcd."""
     answers = []
     for server in servers:
-        with socket.create_connection(("127.0.0.1", server.http_port), 10.0) as connection:
+        with socket.create_connection(("127.0.0.1", server.client_port), 10.0) as connection:
             got, answer = Socket(connection).shake("/v3/watch", **headers)
             answers.append((got, answer.get("sec-websocket-protocol")))
     assert answers[0] == answers[1]
@@ -168,7 +168,7 @@ def test_a_token_can_be_sent_as_a_subprotocol(make_server: MakeServer) -> None:
             assert isinstance(answer, dict)
             assert ("cancel_reason" not in answer["result"]) is created, answer
     for origin, status in (("https://ours.example", 101), ("https://theirs.example", 403)):
-        with socket.create_connection(("127.0.0.1", server.http_port), 10.0) as connection:
+        with socket.create_connection(("127.0.0.1", server.client_port), 10.0) as connection:
             assert Socket(connection).shake("/v3/watch", Origin=origin)[0] == status
 
 
@@ -212,7 +212,7 @@ def test_a_slow_snapshot_is_complete_and_uses_little_memory(servers: tuple[Serve
         with opened(subject, "/v3/maintenance/snapshot") as socket:
             socket.send(b"{}")
             by_websocket = snapshot_in(texts(socket))
-        connection = http.client.HTTPConnection("127.0.0.1", subject.http_port, timeout=30.0)
+        connection = http.client.HTTPConnection("127.0.0.1", subject.client_port, timeout=30.0)
         connection.request("POST", "/v3/maintenance/snapshot", "{}")
         by_http = snapshot_in(iter(connection.getresponse()))
         connection.close()

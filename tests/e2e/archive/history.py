@@ -11,7 +11,7 @@ WAIT_S = 40.0
 def history(server, token, key):
     """Return the HTTP status and the body of the console's response."""
     headers = {"content-type": "application/json", "authorization": token}
-    with closing(HTTPConnection(server.http_endpoint, timeout=WAIT_S)) as connection:
+    with closing(HTTPConnection(server.endpoint, timeout=WAIT_S)) as connection:
         connection.request("POST", "/console/api/archived", json.dumps({"key": b64encode(key).decode()}), headers)
         response = connection.getresponse()
         return response.status, response.read()

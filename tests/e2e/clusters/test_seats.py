@@ -32,7 +32,7 @@ def seats(tmp_path):
 
 
 def overview(seat):
-    with closing(HTTPConnection(seat.http_endpoint, timeout=PATIENCE_S)) as connection:
+    with closing(HTTPConnection(seat.endpoint, timeout=PATIENCE_S)) as connection:
         connection.request("POST", "/console/api/overview", "{}", {"content-type": "application/json"})
         return json.loads(connection.getresponse().read())
 
@@ -393,7 +393,6 @@ def test_a_running_cluster_with_an_etcd_adopts_the_list(seats):
     finally:
         for server in old.values():
             server.kill()
-            server.release_http_port()
     assert set(acknowledged) <= seats.values("c").keys()
 
 

@@ -227,7 +227,6 @@ def test_data_migrate_from_etcd_to_actcd_and_back(tmp_path: Path) -> None:
             expected = hash_of(ours)
         finally:
             ours.kill()  # entries that only the log has must be migrated, too
-            ours.release_http_port()
         back = tmp_path / "back" / "data"
         back.parent.mkdir()
         done = run_tool("migrate", f"--data-dir={there}", "--to=etcd", f"--output-dir={back}")

@@ -164,7 +164,7 @@ def set_limits(server, *limits):
 
 
 def put_by_gateway(server, key, size=1):
-    connection = HTTPConnection("127.0.0.1", server.http_port, timeout=60)
+    connection = HTTPConnection("127.0.0.1", server.client_port, timeout=60)
     body = {"key": b64encode(key).decode(), "value": b64encode(bytes(size)).decode()}
     connection.request("POST", "/v3/kv/put", json.dumps(body))
     response = connection.getresponse()
@@ -266,7 +266,7 @@ def test_top_charges_replays_and_json_to_their_client(make_server, command, meth
                 with client.watch(f"/heavy/{keys_count - 1}", start_revision=1) as watch:
                     watch.next(timeout=60)
             else:
-                with closing(HTTPConnection("127.0.0.1", server.http_port)) as connection:
+                with closing(HTTPConnection("127.0.0.1", server.client_port)) as connection:
                     fields = {"key": b64encode(b"/heavy/").decode(), "range_end": b64encode(b"/i").decode()}
                     connection.request("POST", "/v3/kv/range", json.dumps(fields))
                     connection.getresponse().read()

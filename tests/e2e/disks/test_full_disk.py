@@ -93,7 +93,7 @@ def stale(client: Stubs) -> dict[bytes, int]:
 
 def page(server: Server, path: str) -> tuple[int, str]:
     """Status and text of one of the server's pages; status 0 without an answer."""
-    connection = http.client.HTTPConnection("127.0.0.1", server.http_port, timeout=5.0)
+    connection = http.client.HTTPConnection("127.0.0.1", server.client_port, timeout=5.0)
     try:
         connection.request("GET", path)
         response = connection.getresponse()

@@ -24,7 +24,7 @@ pytestmark = pytest.mark.e2e
 
 def page(server: Server, path: str) -> tuple[int, str]:
     """Return status and text of a page."""
-    with closing(http.client.HTTPConnection("127.0.0.1", server.http_port, timeout=5.0)) as connection:
+    with closing(http.client.HTTPConnection("127.0.0.1", server.client_port, timeout=5.0)) as connection:
         connection.request("GET", path)
         response = connection.getresponse()
         return response.status, response.read().decode()

@@ -221,7 +221,7 @@ def read_pages(house: House, token: str) -> None:
     """Check the extension's pages next to the server's own."""
 
     def get(path: str, **headers: str) -> tuple[int, str, Any]:
-        request = urllib.request.Request(f"http://{house.server.http_endpoint}{path}", headers=headers)
+        request = urllib.request.Request(f"http://{house.server.endpoint}{path}", headers=headers)
         try:
             with urllib.request.urlopen(request, timeout=CALL_TIMEOUT_S) as answer:
                 return answer.status, answer.read().decode(), answer.headers

@@ -115,7 +115,7 @@ def test_the_tutorial_of_extensions_works(tmp_path: Path, monkeypatch: pytest.Mo
             *(f'echo "$({command[2:]} 2>&1)"' for command in session[::2]),
         ]
         commands = "\n".join(script).replace("--endpoints 127.0.0.1:2379", f"--endpoints {server.endpoint}")
-        commands = re.sub(r"127\.0\.0\.1:2379\b", server.http_endpoint, commands)
+        commands = re.sub(r"127\.0\.0\.1:2379\b", server.endpoint, commands)
         printed = subprocess.check_output(["sh", "-c", commands], text=True, timeout=200.0)
         assert printed.splitlines()[4:] == session[1::2]
         wait_for(lambda: "a counter has changed" in server.log_path.read_text(), 20.0, "the change is announced")

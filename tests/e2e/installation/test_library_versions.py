@@ -17,6 +17,7 @@ TESTS = {
     "grpc": (
         "contracts/test_grpcio_internals.py",
         "e2e/api/test_engine_conformance.py",
+        "e2e/api/test_relay.py",
         "e2e/installation/test_threads_grpcio.py",
         "e2e/security/test_tls.py::test_the_engine_grpcio_uses_the_same_certificates",
     ),

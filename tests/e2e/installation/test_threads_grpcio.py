@@ -6,7 +6,7 @@ import json
 import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import grpc
@@ -19,10 +19,12 @@ from actcd.daemon.embed import NodeError
 from actcd.net.grpcio.calls import GrpcioCall
 from actcd.net.grpcio.port import GrpcioPort
 from actcd.proto.rpc_pb2 import PutRequest
+from actcd.proto.rpc_pb2_grpc import KVStub
 from tests.age.traffic import fail_handshakes
 from tests.e2e.client import connect
 from tests.e2e.forked import run_command
 from tests.e2e.harness import ROOT, Server, on_threads, reserve_port, running, wait_for, with_grpcio
+from tests.support.linux import needs_linux
 from tests.support.pki import Authority
 from tools import single
 
@@ -51,15 +53,14 @@ def test_a_member_with_threads_and_grpcio_serves_and_keeps_its_writes_through_a_
         wait_for(lambda: server.page("/console/")[0] == 200, 60, "the console is served")
 
 
-@pytest.mark.parametrize("removed", ["", "extensions", "listen-client-http-urls"])
-def test_the_first_steps_and_the_check_say_whether_there_is_http(tmp_path, removed):
+@pytest.mark.parametrize("removed", ["", "extensions"])
+def test_the_first_steps_name_the_console_if_there_is_one(tmp_path, removed):
     settings, file = yaml.safe_load(FILE.read_text()), tmp_path / "config.yaml"
     file.write_text(json.dumps({name: value for name, value in settings.items() if name != removed}))
     consoles = [word for word in single.first_steps(1, str(file)).split() if word.endswith("/console")]
-    assert consoles == ([] if removed else ["http://127.0.0.1:2381/console"])
+    assert consoles == ([] if removed else ["http://127.0.0.1:2379/console"])
     checked = run_command(["check-config", str(file)], {})
     assert checked.returncode == 0, checked
-    assert ("serves no HTTP" in checked.stdout + checked.stderr) == (removed == "listen-client-http-urls")
 
 
 def test_a_burst_at_two_listeners_succeeds_without_an_error_in_the_log(tmp_path):
@@ -92,8 +93,7 @@ def test_a_graceful_stop_answers_each_write_that_it_applies(make_server):
             wait_for(lambda: len(answered) > 500, 60, "the clients write")
         finally:
             server.stop()
-        # A client that the system suspends during the lull may still cross the GOAWAY.
-        assert set(ends) <= {"UNAVAILABLE", "CANCELLED"}
+        assert set(ends) == {"UNAVAILABLE"}
     server.start()
     with Client(server.endpoint) as client:
         assert client.get("k").version == len(answered)
@@ -155,3 +155,19 @@ def test_an_embedded_node_leaves_no_thread_port_or_call(end, monkeypatch):
     del node
     wait_for(lambda: not left() - before, 60, "everything is freed")
     socket.create_server((host, int(port))).close()
+
+
+@needs_linux
+def test_relayed_clients_leave_descriptors_for_files_and_a_refusal_is_logged(tmp_path):
+    program = SHAPE._replace(command=("sh", "-c", 'ulimit -n 300 && exec "$@"', "sh", *SHAPE.command))
+    with running(Server(program, tmp_path, {"log-level": "warn"})) as server:
+        with ExitStack() as stack:
+            options = [("grpc.use_local_subchannel_pool", 1)]
+            channels = [stack.enter_context(grpc.insecure_channel(server.endpoint, options)) for _ in range(120)]
+            calls = [KVStub(each).Put.future(PutRequest(key=b"k"), timeout=60) for each in channels]
+            assert {each.code().name for each in calls} == {"OK", "UNAVAILABLE"}
+            opened = Path(f"/proc/{server.pid}/fd")
+            wait_for(lambda: len(list(opened.iterdir())) <= 250, 60, "the spare descriptors are free")
+        assert "limit of open files is nearly reached" in server.log_path.read_text()
+        with Client(server.endpoint, timeout=60, connect_timeout=60) as client:
+            assert client.get("k").version == sum(each.code().name == "OK" for each in calls)

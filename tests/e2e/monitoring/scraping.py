@@ -36,7 +36,7 @@ def page(port: int, path: str = "/metrics", **headers: str) -> Page:
 
 
 def scrape(server: Server) -> str:
-    return page(server.http_port, **PROMETHEUS).body.decode()
+    return page(server.client_port, **PROMETHEUS).body.decode()
 
 
 def samples_of(scraped: str, *prefixes: str):

@@ -40,7 +40,7 @@ def test_requests_from_other_pages_are_rejected(tmp_path: Path) -> None:
     with running(Server(actcd(), tmp_path, settings)) as server:
 
         def ask(method: str, path: str, body: str = "", **headers: str) -> tuple[int, dict[str, str], bytes]:
-            connection = HTTPConnection("127.0.0.1", server.http_port, timeout=30.0)
+            connection = HTTPConnection("127.0.0.1", server.client_port, timeout=30.0)
             named = {name.replace("_", "-"): value for name, value in headers.items()}
             connection.request(method, path, body, named)
             answer = connection.getresponse()
@@ -88,7 +88,7 @@ def test_the_overview_needs_no_login_at_the_other_member(other, tmp_path):
             token = client.auth.Authenticate(pb.AuthenticateRequest(name="root", password="secret")).token
 
         def roles():
-            with closing(HTTPConnection("127.0.0.1", own.http_port, timeout=30.0)) as connection:
+            with closing(HTTPConnection("127.0.0.1", own.client_port, timeout=30.0)) as connection:
                 connection.request(
                     "POST", "/console/api/overview", "{}", {"content-type": JSON, "authorization": token}
                 )

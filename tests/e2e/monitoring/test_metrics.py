@@ -102,7 +102,7 @@ def subject(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 
 def test_every_family_of_etcd_exists(etcd: Server, subject: Server) -> None:
     """Every family of etcd exists with the same name, type and buckets."""
-    theirs_text, ours_text = (page(server.http_port).body.decode() for server in (etcd, subject))
+    theirs_text, ours_text = (page(server.client_port).body.decode() for server in (etcd, subject))
     theirs, ours = types(theirs_text), types(ours_text)
     wanted = {name: kind for name, kind in theirs.items() if not name.startswith("go_")}
     assert {name: kind for name, kind in wanted.items() if ours.get(name) != kind} == {}
@@ -114,7 +114,7 @@ def test_every_family_of_etcd_exists(etcd: Server, subject: Server) -> None:
 
 def test_prometheus_can_parse_the_page(subject: Server) -> None:
     """Prometheus can parse the page, which has each family and each sample once."""
-    text = page(subject.http_port).body.decode()
+    text = page(subject.client_port).body.decode()
     families = list(text_string_to_metric_families(text))
     names = [line.split()[2] for line in text.splitlines() if line.startswith("# TYPE ")]
     assert len(names) == len(set(names))
@@ -243,9 +243,9 @@ def test_the_listener_for_metrics_cannot_change_data(tmp_path_factory: pytest.Te
 
 def test_names_are_etcds_in_every_format(subject: Server) -> None:
     """OpenMetrics adds _total to counters, so etcd and actcd answer in the older format, whatever is requested."""
-    answer = page(subject.http_port, **PROMETHEUS)
+    answer = page(subject.client_port, **PROMETHEUS)
     assert answer.headers["content-type"].startswith("text/plain; version=0.0.4")
     assert b"\netcd_server_health_failures 0" in answer.body
-    zipped = page(subject.http_port, **{"Accept-Encoding": "gzip"})
+    zipped = page(subject.client_port, **{"Accept-Encoding": "gzip"})
     assert zipped.headers["content-encoding"] == "gzip"
     assert b"etcd_server_has_leader 1" in gzip.decompress(zipped.body)

@@ -57,7 +57,7 @@ class Answer(NamedTuple):
 
 
 def ask(server: Server, method: str, path: str, **headers: str) -> Answer:
-    connection = http.client.HTTPConnection("127.0.0.1", server.http_port, timeout=10.0)
+    connection = http.client.HTTPConnection("127.0.0.1", server.client_port, timeout=10.0)
     try:
         connection.request(method, path, headers=headers)
         response = connection.getresponse()

@@ -96,7 +96,7 @@ def test_open_streams_do_not_delay_a_stop(tmp_path: Path) -> None:
         keep_alive = client.lease.LeaseKeepAlive(requests(LeaseKeepAliveRequest(ID=lease)))
         assert next(watch).created
         assert next(keep_alive).TTL == 60
-        gateway = http.client.HTTPConnection("127.0.0.1", server.http_port, timeout=30)
+        gateway = http.client.HTTPConnection("127.0.0.1", server.client_port, timeout=30)
         gateway.request("POST", "/v3/watch", b'{"create_request":{"key":"YQ=="}}')
         lines = gateway.getresponse()
         assert json.loads(lines.readline())["result"]["created"]

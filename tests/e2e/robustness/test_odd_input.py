@@ -24,7 +24,7 @@ def test_generated_requests_leave_no_stack_in_the_log(mode, tmp_path):
 
 def test_text_that_is_not_unicode_gets_etcds_status(make_server):
     server = make_server(settings={"host-whitelist": "127.0.0.1", "log-level": "debug", "enable-grpc-gateway": True})
-    port, peer_port = server.http_port, server.peer_port
+    port, peer_port = server.client_port, server.peer_port
     for padding in (0, 70_000):
         assert wire.http(port, "/v3/kv/range", b'{"key":"\\ud83d"}' + b" " * padding, timeout_s=30)[0] == 400
     assert wire.http(port, "/v3/kv/range", {}, {"grpc-timeout": b"5\xb5"}, 30)[0] == 400
@@ -40,10 +40,10 @@ def test_text_that_is_not_unicode_gets_etcds_status(make_server):
 def test_a_malformed_peer_url_is_refused_and_a_stored_one_is_only_unreachable(make_server):
     server = make_server(settings={"enable-grpc-gateway": True, "log-level": "info"})
     urls = ["http://[::1:1"]
-    [own] = json.loads(wire.http(server.http_port, "/v3/cluster/member/list", {}, timeout_s=30)[1])["members"]
+    [own] = json.loads(wire.http(server.client_port, "/v3/cluster/member/list", {}, timeout_s=30)[1])["members"]
     for verb in ("add", "update"):
         status, body = wire.http(
-            server.http_port, f"/v3/cluster/member/{verb}", {"ID": own["ID"], "peerURLs": urls}, timeout_s=30
+            server.client_port, f"/v3/cluster/member/{verb}", {"ID": own["ID"], "peerURLs": urls}, timeout_s=30
         )
         assert (status, json.loads(body)["message"]) == (400, "etcdserver: given member URLs are invalid")
     change = encode_conf_change(add_member_change(Member(7, tuple(urls), is_learner=True)))
@@ -51,7 +51,7 @@ def test_a_malformed_peer_url_is_refused_and_a_stored_one_is_only_unreachable(ma
     wait_for(lambda: "started remote peer" in server.log_tail(1 << 20), 30, "the URL is stored")
     server.kill()
     server.start()
-    assert urls[0].encode() in wire.http(server.http_port, "/v3/cluster/member/list", {}, timeout_s=30)[1]
+    assert urls[0].encode() in wire.http(server.client_port, "/v3/cluster/member/list", {}, timeout_s=30)[1]
 
 
 def test_the_last_line_names_an_entry_that_cannot_be_applied(make_server):
@@ -66,7 +66,7 @@ def test_the_last_line_names_an_entry_that_cannot_be_applied(make_server):
 
 def propose_as_a_peer(server, entry):
     """Propose *entry* as a member of another release could. Return the index before it."""
-    status = json.loads(wire.http(server.http_port, "/v3/maintenance/status", {}, timeout_s=30)[1])
+    status = json.loads(wire.http(server.client_port, "/v3/maintenance/status", {}, timeout_s=30)[1])
     own, cluster = int(status["header"]["member_id"]), int(status["header"]["cluster_id"])
     proposal = raft_pb2.Message(type=raft_pb2.MsgProp, to=own, entries=[entry], **{"from": own})
     headers = {"x-etcd-cluster-id": f"{cluster:x}", "x-server-version": status["version"]}

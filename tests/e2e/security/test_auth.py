@@ -252,7 +252,7 @@ def test_passwords_are_never_stored_or_printed(with_auth: Callable[..., AuthClie
     assert client.end("nobody", "auth", "Authenticate", wrong) == WRONG_PASSWORD
     pages = ("metrics", "debug/vars", "debug/requests", "debug/events", "debug/pprof/goroutine", "debug/pprof/heap")
     for page in pages:
-        with suppress(HTTPError), urlopen(f"http://{client.server.http_endpoint}/{page}?debug=2", timeout=10) as shown:
+        with suppress(HTTPError), urlopen(f"http://{client.server.endpoint}/{page}?debug=2", timeout=10) as shown:
             text = shown.read()
             assert text
             assert not any(word in text for word in words), page

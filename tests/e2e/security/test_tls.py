@@ -9,6 +9,7 @@ import http.client
 import json
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, Any
 
@@ -180,6 +181,9 @@ def test_the_engine_grpcio_uses_the_same_certificates(site: Site) -> None:
     assert served(site.root)
     assert not served(newer.issue("nobody"))
     assert not served(newer.issue("longer", common_name="root\0.example"))
+    with ThreadPoolExecutor(8) as pool:  # connections replace each other
+        assert list(pool.map(served, [site.root, newer.issue("other")] * 20)) == [True, False] * 20
+    assert site.get(port, site.root) == 200
 
 
 def test_actcd_and_etcd_verify_each_other(site: Site) -> None:

@@ -91,8 +91,6 @@ class Site:
 
 def wait_until_up(server: Server, port: int, path: str = "/health") -> None:
     """Wait until the listener without TLS at *port* reports a healthy server."""
-    if server.http_port != server.client_port and f":{port}" in str(server.config()["listen-client-urls"]):
-        port = server.http_port
 
     def healthy() -> bool:
         assert server.process is not None, "not launched"

@@ -16,10 +16,10 @@ KINDS = ["grpc"] * 5 + ["json", "page"] * 4 + ["websocket", "console"] * 2
 
 class Member(Server):
     def page(self, path, method="GET", timeout_s=10.0):
-        return wire.http(self.http_port, path, timeout_s=timeout_s, method=method)
+        return wire.http(self.client_port, path, timeout_s=timeout_s, method=method)
 
     def post(self, path, body, login=()):
-        status, answer = wire.http(self.http_port, f"/v3/{path}", body, login, 60)
+        status, answer = wire.http(self.client_port, f"/v3/{path}", body, login, 60)
         assert status, f"no answer to {path}:\n{self.log_tail(16_000)}"
         return json.loads(answer)
 
@@ -84,14 +84,14 @@ def run(mode, seed, count, folder):
         urls = {"listen-metrics-urls": f"http://127.0.0.1:{metrics}"}
         member = front = Member(actcd(), folder / "member", settings(mode, seed, folder) | urls)
         stack.enter_context(running(member))
-        kinds, ports = KINDS, [member.http_port, member.peer_port] * 2 + [metrics]
+        kinds, ports = KINDS, [member.client_port, member.peer_port] * 2 + [metrics]
         if mode in PROXY_FLAGS:
             front = stack.enter_context(proxying(actcd_proxy(), folder / "proxy", [member], PROXY_FLAGS[mode]))
             kinds, ports = ["grpc"] * 9 + ["page"], [front.client_port]
         has_auth = mode not in {"plain", "leasing"}
         if has_auth:
             add_users(member)
-        sender, succeeded, path = Sender(seed, closed, front.client_port, member.http_port, ports), Counter(), ""
+        sender, succeeded, path = Sender(seed, closed, front.client_port, member.client_port, ports), Counter(), ""
         for number in range(count):
             if number % 40 == 0 or path.endswith(("Alarm", "AuthDisable")):
                 tidy(member, sender, has_auth=has_auth)

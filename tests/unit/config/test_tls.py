@@ -47,15 +47,6 @@ PEER_CERTIFICATE = ["--peer-cert-file=c", "--peer-key-file=k"]
         (["--auto-tls", "--self-signed-cert-validity=0"], "selfSignedCertValidity is invalid,it should be greater"),
         (["--peer-auto-tls", "--peer-client-cert-auth"], "is self-signed"),
         (["--listen-client-urls=http://127.0.0.1:1", "--listen-client-http-urls=https://127.0.0.1:1"], "cannot bind"),
-        (
-            [*CLIENT, *CERTIFICATE, "--engine=grpcio", "--client-cert-allowed-hostname=a", "--tls-min-version=TLS1.3"],
-            "the engine grpcio does not support client-cert-allowed-hostname, tls-min-version; the native one does",
-        ),
-        ([*CLIENT, *CERTIFICATE, "--engine=grpcio", "--client-cert-auth"], "needs --trusted-ca-file"),
-        (
-            ["--listen-client-urls=https://127.0.0.1:1,http://127.0.0.1:1", *CERTIFICATE, "--engine=grpcio"],
-            "cannot serve clients with and without TLS at one address",
-        ),
     ],
 )
 def test_refused(arguments: list[str], text: str) -> None:

@@ -7,24 +7,7 @@ import resource
 import pytest
 import structlog
 
-from actcd.daemon.process.rlimit import CONNECTIONS_MAX, connections_max, descriptor_max, raise_limit
-
-
-@pytest.mark.parametrize(
-    ("limit", "listeners", "expected"),
-    [
-        (1024, 1, 768),
-        (1024, 3, 256),
-        (256, 2, 53),
-        (100, 2, 1),
-        (1 << 20, 2, CONNECTIONS_MAX),
-        (resource.RLIM_INFINITY, 2, CONNECTIONS_MAX),
-    ],
-)
-def test_limit_of_connections(limit: int, listeners: int, expected: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The listeners of grpcio together leave a quarter of the limit, and at least etcd's reserve."""
-    monkeypatch.setattr(resource, "getrlimit", lambda _: (limit, limit))
-    assert connections_max(listeners) == expected
+from actcd.daemon.process.rlimit import descriptor_max, raise_limit
 
 
 @pytest.mark.parametrize(
