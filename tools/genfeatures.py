@@ -113,7 +113,7 @@ on a Python that hides OpenSSL's functions, as uv's builds may. A client with se
 which to use | Python's `ssl` has no setting for it; Java rejects longer lists |
 | responses to requests with gzip | uncompressed below 256 bytes, in streams below 16 KiB, \
 and with `engine: grpcio` | small ones would grow, and events would be compressed for each watcher; \
-grpcio hides the request's encoding |
+grpcio would compress on the event loop |
 | `content-type` of gRPC responses | `application/grpc`, also if the request has added `+proto` | gRPC defines both as \
 protobuf, and a fixed header is faster |
 | HTTP/2 without TLS that is not gRPC | served like HTTP/1.1, instead of 415 | pages and JSON work with both protocols |

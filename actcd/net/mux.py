@@ -7,7 +7,7 @@ directly to the protocol's own object.
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.fair_queue import NEW
@@ -21,8 +21,6 @@ if TYPE_CHECKING:
 
     from actcd.net.server_state import ServerState
     from actcd.net.timer_wheel import Bucket
-
-NO_DESCRIPTORS: Final = "the limit of open files is nearly reached; raise it with ulimit -n"
 
 
 class Http2Protocol(asyncio.BufferedProtocol):
@@ -49,7 +47,7 @@ def has_room(server: ServerState, transport: asyncio.BaseTransport) -> bool:
         server.log_dropped(peer_name(transport), f"the listener has {limits.connections_max} connections")
         return False
     if limits.descriptor_max and transport.get_extra_info("socket").fileno() > limits.descriptor_max:
-        server.log_dropped(peer_name(transport), NO_DESCRIPTORS)
+        server.log_dropped(peer_name(transport), "the limit of open files is nearly reached; raise it with ulimit -n")
         return False
     return True
 

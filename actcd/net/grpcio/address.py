@@ -41,23 +41,11 @@ class PrivateAddress:
         kept.callback(os.close, descriptor)
         return DESCRIPTORS / str(descriptor)
 
-    def connect(self) -> tuple[socket.socket, bytes]:
-        """Return a non-blocking connection, and the name of its calls' peer in grpcio.  Raises OSError.
-
-        The name is random, so it is never used twice, and no other user can occupy it in advance.
-        """
-        name = os.urandom(16).hex()
+    def connect(self) -> socket.socket:
+        """Return a non-blocking connection.  Raises OSError."""
         with ExitStack() as failed:
             made = failed.enter_context(socket.socket(socket.AF_UNIX))
             made.setblocking(False)
-            if self._is_hidden:
-                made.bind(f"\0{name}")
-                peer = f"unix-abstract:{name}"
-            else:
-                own = self._path.with_name(name)
-                made.bind(str(own))
-                own.unlink()
-                peer = f"unix:{own}"
             made.connect(str(self._path))
             failed.pop_all()
-        return made, os.fsencode(peer)
+        return made

@@ -1,20 +1,16 @@
 """Adapts grpcio's calls to the interfaces of net/rpc.py.
 
-One object per call.  It starts batches of operations, and its methods are their tags.  Known limitation: a cancelled
-stream may look half closed at first, because grpcio does not tell the two apart.
+One object per call.  It starts batches of operations, and its methods are their tags.
 """
 
 from __future__ import annotations
 
-import base64
-import time
 from collections import deque
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from actcd.net import supervision
 from actcd.net.grpcio.internals import (
     BUFFER_HINT,
-    NO_DEADLINE_S,
     receive_close,
     receive_message,
     send_headers,
@@ -25,79 +21,50 @@ from actcd.net.http2.grpc_unary import DEADLINE, NO_MESSAGE
 from actcd.net.http2.lifecycle import CANCELED
 from actcd.net.http2.writer import COUNTED_BYTES_MAX
 from actcd.net.rpc import CRASHED, OK, ClosedStreamHandler, Status, StreamHandler, message_too_large
-from actcd.net.rpc_counters import UNKNOWN
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.net.grpcio.completions import Completions
-    from actcd.net.grpcio.internals import BatchOperationEvent, Call, RequestCallEvent
-    from actcd.net.grpcio.relay import Relay
+    from actcd.net.grpcio.internals import BatchOperationEvent, Call
+    from actcd.net.grpcio.relayed_stream import RelayedStream
     from actcd.net.rpc import Routes, StreamMethod, UnaryMethod
-    from actcd.net.rpc_counters import RpcCounters
-
-FOLLOW_S: Final = 0.05
-"""A unary call is *followed* after once or twice this time: grpcio is asked to report its cancellation.  Most calls are
-answered earlier, and so need one event less."""
 
 
-class OpenCalls:
-    """The calls of one listener."""
+class Shared:
+    """What the calls of one listener share."""
 
     def __init__(self, events: Completions, routes: Routes, message_bytes_max: int) -> None:
         self.events = events
         self.routes = routes
         self.message_bytes_max = message_bytes_max
-        self.unfollowed: set[GrpcioCall] = set()
-        self._has_timer = False
-
-    def add(self, call: GrpcioCall) -> None:
-        self.unfollowed.add(call)
-        if not self._has_timer:
-            self._has_timer = True
-            self.events.loop.call_later(FOLLOW_S, self._follow_old)
-
-    def _follow_old(self) -> None:
-        for call in list(self.unfollowed):
-            if call.is_old:
-                call.follow()
-            call.is_old = True
-        self._has_timer = bool(self.unfollowed)
-        if self._has_timer:
-            self.events.loop.call_later(FOLLOW_S, self._follow_old)
 
 
 class GrpcioCall:
     """Caller, metadata, deadline and end of a call: the common part of unary and streaming calls."""
 
-    def __init__(
-        self, method: str, accepted: RequestCallEvent, relay: Relay, calls: OpenCalls, tallies: RpcCounters
-    ) -> None:
-        call = accepted.call
-        self.method = method
-        self.done = self.is_old = False
-        self.peer, self.common_name = relay.caller
-        self._relay = relay
-        self.metadata = metadata = _metadata(accepted)
-        versions = metadata.get(tallies.version_field.decode())
-        self.tally = tallies.find(method, versions[0] if versions else UNKNOWN)
-        wall_s = accepted.call_details.deadline
-        self.deadline_s = wall_s - time.time() + calls.events.loop.time() if wall_s < NO_DEADLINE_S else None
+    def __init__(self, call: Call, stream: RelayedStream, shared: Shared) -> None:
+        self.method, self.metadata, self.tally = stream.request.path, stream.request.metadata(), stream.request.tally
+        self.peer, self.common_name = stream.relay.caller
+        self.deadline_s = stream.deadline_s
+        self.done = self._is_followed = False
+        self._relay = stream.relay
+        self._stream = stream
         self._call: Call | None = call
-        self._calls = calls
+        self._shared = shared
+        stream.call = self
 
     def follow(self, operations: tuple[object, ...] = ()) -> None:
         """Start *operations*.  The first time, also ask for the event of the call's end, such as a cancellation."""
-        unfollowed = self._calls.unfollowed
-        if self in unfollowed:
-            unfollowed.remove(self)
+        if not self._is_followed:
+            self._is_followed = True
             self._start((*operations, receive_close(0)), self._closed)
         elif operations:
             self._start(operations, ignore)
 
     def _start(self, operations: tuple[object, ...], then: Callable[[BatchOperationEvent], None]) -> None:
         if self._call is not None:
-            self._calls.events.expect(self._call.start_server_batch(operations, then))
+            self._shared.events.expect(self._call.start_server_batch(operations, then))
 
     def _end(self, status: Status) -> bool:
         """Mark the call as ended; return whether this is its first end."""
@@ -111,8 +78,10 @@ class GrpcioCall:
         self._call = None  # a service may keep this object
 
     def _why_left(self) -> Status:
-        is_late = self.deadline_s is not None and self._calls.events.loop.time() >= self.deadline_s
-        return DEADLINE if is_late else CANCELED
+        return DEADLINE if self._is_late() else CANCELED
+
+    def _is_late(self) -> bool:
+        return self.deadline_s is not None and self._shared.events.loop.time() >= self.deadline_s
 
 
 class GrpcioUnary(GrpcioCall):
@@ -138,21 +107,24 @@ class GrpcioUnary(GrpcioCall):
     def deliver(self) -> None:
         request, self._request = self._request, None
         unary, self._unary = self._unary, None
-        if request is None or self.done:  # mostly, the call was cancelled, or grpcio has rejected its message
+        if self._stream.done or self._is_late():  # the relay ends the stream
+            self.done = True
+            return
+        if request is None or self.done:  # mostly, grpcio has rejected the message
             self.done = True
             self.follow((send_headers(None, 0), _status(NO_MESSAGE)))
             return
         assert unary is not None
         self.tally.started += 1
-        if len(request) > self._calls.message_bytes_max:
-            self.refuse(message_too_large(len(request), self._calls.message_bytes_max))
+        if len(request) > self._shared.message_bytes_max:
+            self.refuse(message_too_large(len(request), self._shared.message_bytes_max))
             return
         self.tally.received_bytes += len(request)
         supervision.run(self.crash, unary, self, request)
 
     def refuse(self, status: Status) -> None:
         """End the call without calling a method."""
-        if (on_refused := self._calls.routes.on_refused) is not None:
+        if (on_refused := self._shared.routes.on_refused) is not None:
             supervision.run(self.crash, on_refused, self, status)
         self.fail(status)
 
@@ -170,7 +142,6 @@ class GrpcioUnary(GrpcioCall):
     def when_cancelled(self, then: Callable[[], None]) -> None:
         if not self.done:
             self._on_cancelled = then
-            self.follow()
 
     def crash(self) -> None:
         """End the call after an exception in its code (a supervision.Owner)."""
@@ -179,7 +150,7 @@ class GrpcioUnary(GrpcioCall):
 
     def _notify_cancelled(self) -> None:
         if not self.done and self._on_cancelled is not None:
-            self._calls.events.loop.call_soon(supervision.run, self.crash, self._on_cancelled)
+            self._shared.events.loop.call_soon(supervision.run, self.crash, self._on_cancelled)
 
     def _closed(self, _event: BatchOperationEvent) -> None:
         super()._closed(_event)
@@ -238,17 +209,17 @@ class GrpcioStream(GrpcioCall):
     def resume_reading(self) -> None:
         held, self._held, self._is_paused = self._held, None, False
         if held is not None:
-            self._calls.events.loop.call_soon(self._received, held)
+            self._shared.events.loop.call_soon(self._received, held)
 
     def _received(self, event: BatchOperationEvent) -> None:
-        if self.done or not event.success:
+        if self.done or self._stream.done or not event.success:
             return
         if self._is_paused:
             self._held = event
         elif (message := event.batch_operations[0].message()) is None:
             supervision.run(self.crash, self._handler.on_half_close)
-        elif len(message) > self._calls.message_bytes_max:
-            self.finish(message_too_large(len(message), self._calls.message_bytes_max))
+        elif len(message) > self._shared.message_bytes_max:
+            self.finish(message_too_large(len(message), self._shared.message_bytes_max))
         else:
             self.tally.received += 1
             self.tally.received_bytes += len(message)
@@ -291,11 +262,3 @@ def ignore(_event: object) -> None:
 
 def _status(status: Status) -> object:
     return send_status(None, status.code, status.message.encode(errors="replace"), 0)
-
-
-def _metadata(accepted: RequestCallEvent) -> dict[str, list[str]]:
-    metadata: dict[str, list[str]] = {}
-    for name, value in accepted.invocation_metadata:
-        text = value if isinstance(value, str) else base64.b64encode(value).rstrip(b"=").decode("ascii")
-        metadata.setdefault(name, []).append(text)
-    return metadata

@@ -1,26 +1,21 @@
-"""Accepts the calls that relays pass to grpcio, routes them, and shuts grpcio down."""
+"""Accepts the calls that relays pass to grpcio, and shuts grpcio down."""
 
 from __future__ import annotations
 
 import asyncio
-import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.net.grpcio.admission import Admission
-from actcd.net.grpcio.calls import GrpcioStream, GrpcioUnary, OpenCalls, ignore
+from actcd.net.grpcio.calls import GrpcioStream, GrpcioUnary, Shared, ignore
 from actcd.net.grpcio.completions import Completions
-from actcd.net.grpcio.link import Links
-from actcd.net.http2.lifecycle import CANCELED
-from actcd.net.http2.request import unknown_method
-from actcd.net.rpc_counters import RpcCounters
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.net.grpcio.internals import RequestCallEvent
+    from actcd.net.grpcio.internals import Call, RequestCallEvent
     from actcd.net.grpcio.port import GrpcioPort
-    from actcd.net.grpcio.relay import Relay
+    from actcd.net.grpcio.relayed_stream import RelayedStream
     from actcd.net.rpc import Limits, Routes
 
 ACCEPTING_COUNT: Final = 32
@@ -39,13 +34,11 @@ class GrpcioServer:
         fatal: Callable[[BaseException], None],
         on_batch_end: Callable[[], None],
     ) -> None:
-        self.links = Links(port.address, limits.descriptor_max)
-        self.admission = Admission(self.links.loop.call_later)
+        self.admission = Admission(port.address, asyncio.get_running_loop().call_later)
         self._port = port
-        self._routes = routes
         self._on_batch_end = on_batch_end
         self._events = Completions(port, fatal, self._end_batch)
-        self._calls = OpenCalls(self._events, routes, limits.receive_message_bytes_max)
+        self._shared = Shared(self._events, routes, limits.receive_message_bytes_max)
         self._is_accepting = False
         self._closing = asyncio.Event()
         self._life: asyncio.Task[None] | None = None
@@ -69,29 +62,21 @@ class GrpcioServer:
 
     def _accepted(self, event: RequestCallEvent) -> None:
         self._request_call()
-        if event.success:
-            self.admission.count_accepted()
-            # grpcio cancels a call when its last reference is gone.
-            relay = self.links.relays.get(event.call.peer())
-            if relay is not None and event.call_details.deadline > time.time():
-                self._serve(event, relay)
+        stream = self.admission.accept(event.call_details.host) if event.success else None
+        if stream is not None:
+            self._serve(event.call, stream)  # otherwise grpcio frees the call with its last reference
 
     def _end_batch(self) -> None:
         self.admission.admit()
         self._on_batch_end()
 
-    def _serve(self, event: RequestCallEvent, relay: Relay) -> None:
-        routes, calls = self._routes, self._calls
-        path = event.call_details.method.decode("utf-8", "replace")
-        if (unary := routes.unary.get(path)) is not None:
-            calls.add(call := GrpcioUnary(path, event, relay, calls, routes.tallies))
-            call.serve(unary)
-        elif (open_handler := routes.streams.get(path)) is not None:
-            calls.add(stream := GrpcioStream(path, event, relay, calls, routes.tallies))
-            stream.serve(open_handler)
+    def _serve(self, accepted: Call, stream: RelayedStream) -> None:
+        request, shared = stream.request, self._shared
+        if request.unary is not None:
+            GrpcioUnary(accepted, stream, shared).serve(request.unary)
         else:
-            calls.add(call := GrpcioUnary(path, event, relay, calls, RpcCounters()))
-            call.refuse(unknown_method(path, routes))
+            assert request.stream is not None, "the relay rejects unknown methods"
+            GrpcioStream(accepted, stream, shared).serve(request.stream)
 
     async def close(self) -> None:
         """Cancel all calls, and release the port."""
@@ -103,9 +88,7 @@ class GrpcioServer:
         """Release the port at `close`, or when the loop cancels its tasks, as after a crash of the actor."""
         with suppress(asyncio.CancelledError):
             await self._closing.wait()
-        for relay in list(self.links.relays.values()):
-            relay.end_all(CANCELED)
-            relay.abort()
+        self.admission.close()
         self._is_accepting = False
         self._port.server.shutdown(self._port.queue, ignore)
         self._events.expect()

@@ -41,17 +41,12 @@ class Call(Protocol):
     def start_server_batch(self, operations: tuple[object, ...], tag: object) -> int:
         """Return 0, or the number of an error.  A call has one operation of each kind at a time."""
 
-    def peer(self) -> bytes: ...
-
 
 @_required
 class CallDetails(Protocol):
     @property
-    def method(self) -> bytes: ...
-
-    @property
-    def deadline(self) -> float:
-        """The time on the wall clock; above NO_DEADLINE_S for a call without a deadline."""
+    def host(self) -> bytes:
+        """The field :authority."""
 
 
 @_required
@@ -77,9 +72,6 @@ class RequestCallEvent(Protocol):
 
     @property
     def call_details(self) -> CallDetails: ...
-
-    @property
-    def invocation_metadata(self) -> tuple[tuple[str, str | bytes], ...]: ...
 
 
 @_required
@@ -109,10 +101,8 @@ class Server(Protocol):
         """Free the server.  Only after the tag of `shutdown` has returned."""
 
 
-NO_DEADLINE_S: Final = 1e18
 BUFFER_HINT: Final[int] = _cygrpc.WriteFlag.buffer_hint
 """A message with this flag may stay in the connection's buffer until its call sends one without it."""
-LOGGER: Final = "grpc._cython.cygrpc"
 
 new_queue: Final[Callable[[], CompletionQueue]] = _cygrpc.CompletionQueue
 new_server: Final[Callable[[list[tuple[str, int]], bool], Server]] = _cygrpc.Server

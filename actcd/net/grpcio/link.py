@@ -1,100 +1,151 @@
-"""The connections from relays to grpcio.  Each takes two descriptors: ours, and that of grpcio."""
+"""The HTTP/2 connection to grpcio, which carries the calls of all clients of a listener.
+
+A connection for each client would take two more descriptors, and two more system calls for each of its requests.
+No client can end the link, because it chooses only the bytes within DATA frames.
+"""
 
 from __future__ import annotations
 
 import asyncio
-import os
-from contextlib import ExitStack
+from collections import OrderedDict
 from typing import TYPE_CHECKING, Final
 
 from actcd.net import supervision
-from actcd.net.mux import NO_DESCRIPTORS
+from actcd.net.grpcio.relayed_stream import RESPONSE_WINDOW_BYTES, RelayedStream
+from actcd.net.http2 import frames
+from actcd.net.http2.headers import encode_literal
+from actcd.net.rpc import Code, Status
 
 if TYPE_CHECKING:
     import socket
 
-    from actcd.net.grpcio.address import PrivateAddress
-    from actcd.net.grpcio.relay import Relay
+    from actcd.net.http2.request import Request
+    from actcd.net.server_state import ServerState
 
-CONNECTING_MAX: Final = 16
-"""Links that grpcio has not accepted yet.  Further ones wait, because a full backlog would refuse them."""
+WINDOW_BYTES: Final = 1 << 20
+"""The link's window in each direction.  It is small, because a short call waits behind that many bytes."""
+BROKEN: Final = Status(Code.UNAVAILABLE, "grpcio has ended the call")
 
-
-class Links:
-    """The links of one listener.  They take no descriptor above *descriptor_max*, unless that is 0."""
-
-    def __init__(self, address: PrivateAddress, descriptor_max: int) -> None:
-        self.loop = asyncio.get_running_loop()
-        self.relays: dict[bytes, Relay] = {}
-        """By the names that grpcio gives to its peers."""
-        self._address = address
-        self._descriptor_max = descriptor_max
-        self._waiting: dict[Link, None] = {}
-        self._connecting: set[Link] = set()
-
-    def add(self, link: Link) -> None:
-        self._waiting[link] = None
-        self.loop.call_soon(self._connect)
-
-    def settle(self, link: Link) -> None:
-        """Let the next link connect: *link* is accepted or closed."""
-        self._waiting.pop(link, None)
-        self._connecting.discard(link)
-        if self._waiting:
-            self.loop.call_soon(self._connect)
-
-    def _connect(self) -> None:
-        if self._waiting and len(self._connecting) < CONNECTING_MAX:
-            link = next(iter(self._waiting))
-            del self._waiting[link]
-            self._connecting.add(link)
-            supervision.run(link.relay.abort, link.connect, self._address)
-
-    def expect_room(self, descriptor: int) -> None:
-        """Raise OSError unless grpcio can accept all connecting links.  It hides its descriptors, so we try some."""
-        with ExitStack() as tried:
-            for _ in range(len(self._connecting) if self._descriptor_max else 0):
-                spare = os.dup(descriptor)
-                tried.callback(os.close, spare)
-                if spare > self._descriptor_max:
-                    raise OSError(NO_DESCRIPTORS)
+_unpack: Final = frames.FRAME_HEADER.unpack_from
 
 
 class Link:
-    """Sends and receives bytes for *relay*."""
+    """A client of grpcio on the non-blocking socket *connected*, which it closes."""
 
-    def __init__(self, links: Links, relay: Relay) -> None:
-        self.relay = relay
-        self.unsent_bytes = 0
-        self._unsent: list[bytes | memoryview] = []
-        self._links = links
-        self._socket: socket.socket | None = None
-        self._name = b""
-        self._is_accepted = self._is_reading = self._is_full = False
-        links.add(self)
+    def __init__(self, server: ServerState, connected: socket.socket) -> None:
+        self._server = server
+        self._socket = connected
+        self._loop = asyncio.get_running_loop()
+        self._streams: dict[int, RelayedStream] = {}
+        self._pending: OrderedDict[RelayedStream, None] = OrderedDict()
+        """The streams with input to send; they alternate."""
+        self._next_id = 1
+        self._window = self._initial_window = frames.WINDOW_BYTES_DEFAULT
+        self._ungranted_bytes = 0
+        self._out: list[bytes] = []
+        self._rest = self._block = b""
+        """The start of a frame, and of a header block."""
+        self._block_is_last = self._is_scheduled = self._is_full = self.is_closed = False
+        # Without HPACK's table, grpcio's header blocks are valid on any client's connection.
+        settings = {frames.SETTINGS_HEADER_TABLE_SIZE: 0, frames.SETTINGS_INITIAL_WINDOW_SIZE: RESPONSE_WINDOW_BYTES}
+        self.send(frames.PREFACE + frames.settings_frame(settings))
+        self.send(frames.window_update_frame(0, WINDOW_BYTES - frames.WINDOW_BYTES_DEFAULT))
+        self._loop.add_reader(connected, supervision.run, self.abort, self._read)
 
-    def connect(self, address: PrivateAddress) -> None:
-        try:
-            self._socket, self._name = address.connect()
-            self._links.expect_room(self._socket.fileno())
-        except OSError as error:
-            self.relay.refuse(str(error))
+    @property
+    def takes_calls(self) -> bool:
+        """False after a billion calls, when the link has no stream ids left.  It closes after its last stream."""
+        return not self.is_closed and self._next_id <= frames.STREAM_ID_MAX
+
+    def add(self, stream: RelayedStream) -> None:
+        stream.link, stream.link_id = self, self._next_id
+        self._next_id += 2
+        self._streams[stream.link_id] = stream
+        block = encode_literal(b":authority", stream.number) + _block_of(stream.request)
+        self.send(frames.frame(frames.HEADERS, frames.END_HEADERS, stream.link_id, block))
+        self.enqueue(stream)
+
+    def remove(self, stream: RelayedStream) -> None:
+        del self._streams[stream.link_id]
+        self._pending.pop(stream, None)
+        if not self._streams and not self.takes_calls:
+            self.abort()
+
+    def abort(self) -> None:
+        """Close the link, and fail its calls."""
+        if not self.is_closed:
+            self.is_closed = True
+            self._loop.remove_reader(self._socket)
+            self._loop.remove_writer(self._socket)
+            self._socket.close()
+            for stream in list(self._streams.values()):
+                stream.abort(BROKEN)
+
+    # -- to grpcio -----------------------------------------------------------------------------------------------------
+
+    def send(self, frame: bytes) -> None:
+        self._out.append(frame)
+        self._schedule()
+
+    def enqueue(self, stream: RelayedStream) -> None:
+        self._pending[stream] = None
+        self._schedule()
+
+    def send_data(self, stream: RelayedStream, payload: bytes, flags: int) -> None:
+        self._window -= len(payload)
+        stream.link_window_delta -= len(payload)
+        self._out.append(frames.frame(frames.DATA, flags, stream.link_id, payload))
+
+    def _schedule(self) -> None:
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            self._server.flush_later(self)
+
+    def flush(self) -> None:
+        self._is_scheduled = False
+        if self._is_full or self.is_closed:
             return
-        self._links.relays[self._name] = self.relay
-        self.set_reading(True)
+        end_window = max(self._window - WINDOW_BYTES, 0)  # grpcio enlarges its window for large messages
+        while self._pending and self._window > end_window:
+            stream = self._pending.popitem(last=False)[0]
+            room_bytes = min(
+                self._window, self._initial_window + stream.link_window_delta, frames.PAYLOAD_BYTES_DEFAULT
+            )
+            if stream.send_input(self, max(room_bytes, 0)) and room_bytes > 0:
+                self._pending[stream] = None
+        if self._out:
+            self._write(b"".join(self._out))
+        if self._pending and self._window:
+            self._schedule()
 
-    def set_reading(self, is_reading: bool) -> None:
-        is_reading = is_reading or not self._is_accepted  # other links wait for that
-        if self._socket is not None and is_reading != self._is_reading:
-            self._is_reading = is_reading
-            if is_reading:
-                self._links.loop.add_reader(self._socket.fileno(), supervision.run, self.relay.abort, self._read)
-            else:
-                self._links.loop.remove_reader(self._socket.fileno())
+    def _write(self, data: bytes) -> None:
+        self._out.clear()
+        try:
+            data = data[self._socket.send(data) :]
+        except BlockingIOError:
+            pass
+        except OSError as error:
+            self._fail(str(error))
+            return
+        if data:
+            self._out.append(data)
+            self._is_full = True
+            self._loop.add_writer(self._socket, supervision.run, self.abort, self._write_rest)
+
+    def _write_rest(self) -> None:
+        self._is_full = False
+        self._loop.remove_writer(self._socket)
+        self._write(b"".join(self._out))
+        self._schedule()
+
+    def _fail(self, reason: str) -> None:
+        self._server.log_dropped("grpcio", reason)
+        self.abort()
+
+    # -- from grpcio ---------------------------------------------------------------------------------------------------
 
     def _read(self) -> None:
-        assert self._socket is not None
-        buffer = self.relay.server.hurried_buffer
+        buffer = self._server.hurried_buffer
         try:
             size_bytes = self._socket.recv_into(buffer)
         except BlockingIOError:
@@ -102,53 +153,69 @@ class Link:
         except OSError:
             size_bytes = 0
         if not size_bytes:
-            self.relay.close()
-        elif self._is_accepted or self._accept(self._socket):
-            self.relay.link_received(bytes(buffer[:size_bytes]))
-
-    def _accept(self, own: socket.socket) -> bool:
-        try:
-            self._links.expect_room(own.fileno())  # new clients may have taken that room before grpcio did
-        except OSError as error:
-            self.relay.refuse(str(error))
-            return False
-        self._is_accepted = True
-        self._links.settle(self)
-        return True
-
-    def send(self, data: bytes) -> None:
-        """Queue *data* for the next flush."""
-        self._unsent.append(data)
-        self.unsent_bytes += len(data)
-
-    def flush(self) -> None:
-        if not self._unsent or self._is_full or self._socket is None:
+            self._fail("the link is closed")
             return
-        data = self._unsent[0] if len(self._unsent) == 1 else b"".join(self._unsent)
-        self._unsent.clear()
-        try:
-            self.unsent_bytes -= self._socket.send(data)
-        except BlockingIOError:
-            pass
-        except OSError:  # grpcio has closed the link, which a read reports after its last frames
-            self.unsent_bytes = 0
-        if self.unsent_bytes:
-            self._unsent.append(memoryview(data)[-self.unsent_bytes :])
-            self._is_full = True
-            self._links.loop.add_writer(self._socket.fileno(), supervision.run, self.relay.abort, self._write_on)
+        data, at = self._rest + bytes(buffer[:size_bytes]), 0
+        head: int
+        stream_id: int
+        while at + 9 <= len(data):
+            head, flags, stream_id = _unpack(data, at)
+            end = at + 9 + (head >> 8)
+            if end > len(data):
+                break
+            if stream_id:
+                self._stream_frame(head & 0xFF, flags, self._streams.get(stream_id), data[at + 9 : end])
+            else:
+                self._link_frame(head & 0xFF, flags, data[at + 9 : end])
+            at = end
+        self._rest = data[at:]
+        if self._ungranted_bytes >= WINDOW_BYTES // 4:
+            self.send(frames.window_update_frame(0, self._ungranted_bytes))
+            self._ungranted_bytes = 0
+        self._server.flush_alone()
 
-    def _write_on(self) -> None:
-        assert self._socket is not None
-        self._is_full = False
-        self._links.loop.remove_writer(self._socket.fileno())
-        self.relay.flush()
+    def _stream_frame(self, kind: int, flags: int, stream: RelayedStream | None, payload: bytes) -> None:
+        if kind == frames.DATA:
+            self._ungranted_bytes += len(payload)
+        if stream is None:
+            return
+        if kind == frames.DATA:
+            stream.pass_data(payload)
+        elif kind == frames.WINDOW_UPDATE:
+            stream.link_window_delta += frames.parse_uint31(payload)
+            self.enqueue(stream)
+        elif kind == frames.RST_STREAM:
+            stream.abort(BROKEN)
+        elif kind in (frames.HEADERS, frames.CONTINUATION):
+            if kind == frames.HEADERS:
+                self._block, self._block_is_last = b"", bool(flags & frames.END_STREAM)
+            self._block += payload
+            if flags & frames.END_HEADERS:
+                stream.pass_headers(self._block, self._block_is_last)
 
-    def close(self) -> None:
-        """Disconnect, which cancels the calls in grpcio."""
-        self._links.settle(self)
-        self._links.relays.pop(self._name, None)
-        own, self._socket = self._socket, None
-        if own is not None:
-            self._links.loop.remove_reader(own.fileno())
-            self._links.loop.remove_writer(own.fileno())
-            own.close()
+    def _link_frame(self, kind: int, flags: int, payload: bytes) -> None:
+        if kind == frames.WINDOW_UPDATE:
+            self._window += frames.parse_uint31(payload)
+            if self._pending:
+                self._schedule()
+        elif kind == frames.PING:
+            self.send(frames.frame(frames.PING, frames.ACK, 0, payload))
+        elif kind == frames.GOAWAY:
+            self._fail(payload[8:].decode(errors="replace"))
+        elif kind == frames.SETTINGS and not flags & frames.ACK:
+            settings = dict(frames.parse_settings(payload))
+            self._initial_window = settings.get(frames.SETTINGS_INITIAL_WINDOW_SIZE, self._initial_window)
+            self.send(frames.SETTINGS_ACK)
+            for stream in self._streams.values():
+                self.enqueue(stream)
+
+
+def _block_of(request: Request) -> bytes:
+    """Return the fields that grpcio needs.  Services take the metadata from *request* itself."""
+    if not request.relayed_block:
+        fields = {":method": "POST", ":scheme": "http", ":path": request.path, "content-type": "application/grpc"}
+        fields |= {"te": "trailers", "grpc-encoding": request.encoding}
+        request.relayed_block = b"".join(
+            [encode_literal(name.encode(), text.encode()) for name, text in fields.items()]
+        )
+    return request.relayed_block

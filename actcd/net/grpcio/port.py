@@ -1,15 +1,14 @@
-"""A server of grpcio with its private socket, to which only relays connect."""
+"""A server of grpcio with its private socket, to which only our links connect."""
 
 from __future__ import annotations
 
-import logging
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.net.grpcio import internals
 from actcd.net.grpcio.address import PrivateAddress
-from actcd.net.http2.stream import WIDE_WINDOW_BYTES
+from actcd.net.grpcio.link import WINDOW_BYTES
 
 if TYPE_CHECKING:
     from actcd.net.rpc import Limits
@@ -18,9 +17,6 @@ TEMPORARY_FOLDERS = (Path("/dev/shm"), Path("/tmp"))  # noqa: S108 - the socket 
 UNLIMITED: Final = 0x7FFFFFFF
 OVERSIZE_FACTOR: Final = 4
 """grpcio passes on messages up to this multiple of the limit, so that they are rejected with etcd's text."""
-
-# grpcio would log a header that is not UTF-8, whose value may be a token.
-logging.getLogger(internals.LOGGER).addFilter(lambda record: record.msg != "Invalid encoding on %s")
 
 
 class GrpcioPort:
@@ -64,11 +60,9 @@ def _options(limits: Limits) -> list[tuple[str, int]]:
         ("grpc.enable_channelz", 0),
         ("grpc.max_receive_message_length", min(OVERSIZE_FACTOR * limits.receive_message_bytes_max, UNLIMITED)),
         ("grpc.max_send_message_length", -1),
-        # Fixed windows, which the relay announces.
         ("grpc.http2.bdp_probe", 0),
-        ("grpc.http2.lookahead_bytes", WIDE_WINDOW_BYTES),
-        # The relay enforces these limits.  A ping of grpcio would wait behind the responses for a slow client.
-        ("grpc.max_metadata_size", 2 * limits.header_list_bytes_max),
+        ("grpc.http2.lookahead_bytes", WINDOW_BYTES),
+        # Admission limits the queue, and a member that was suspended must keep its link.
         ("grpc.server.max_pending_requests", UNLIMITED),
         ("grpc.server.max_pending_requests_hard_limit", UNLIMITED),
         ("grpc.server_max_unrequested_time_in_server", UNLIMITED),

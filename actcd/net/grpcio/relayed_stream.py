@@ -1,7 +1,6 @@
-"""A call in a relay: it waits there with its frames, until it is passed to grpcio.
+"""A client's gRPC stream, which continues as a stream of the link to grpcio.
 
-Its header block is encoded anew, without HPACK's table.  So a waiting call can be dropped, and grpcio gets the
-remaining timeout.
+Its DATA passes unread in both directions.  Each side gets more window only when the other has taken all bytes so far.
 """
 
 from __future__ import annotations
@@ -11,100 +10,134 @@ from typing import TYPE_CHECKING, Final
 from actcd.net.http2 import frames
 from actcd.net.http2.grpc_framing import trailers_frame
 from actcd.net.http2.grpc_unary import DEADLINE
-from actcd.net.http2.headers import encode_literal
 from actcd.net.http2.stream import Http2Stream
 
 if TYPE_CHECKING:
+    from actcd.net.grpcio.calls import GrpcioCall
     from actcd.net.grpcio.link import Link
+    from actcd.net.grpcio.relay import Relay
     from actcd.net.http2.request import Request
     from actcd.net.rpc import Status
 
-OVERHEAD_BYTES: Final = 64
-"""The memory of a waiting frame, beyond its bytes."""
+RESPONSE_WINDOW_BYTES: Final = 256 << 10
+"""How far grpcio may be ahead of the client on one stream."""
 SERVICE_S: Final = 0.1
-"""A call with less time left, and less than half of its timeout, is left to expire.  Otherwise an overloaded member
-would work only for calls that are about to expire."""
-_TIMEOUT: Final = b"grpc-timeout"
-_TIMEOUT_VALUE_MAX: Final = 99_999_999
+"""A waiting call with less time left, and less than half of its timeout, is left to expire.  Otherwise an overloaded
+member would work only for calls that are about to expire."""
 
 
 class RelayedStream(Http2Stream):
-    def __init__(self, link: Link, stream_id: int, request: Request, timeout_s: float, ended: bool) -> None:
+    def __init__(self, relay: Relay, stream_id: int, request: Request, timeout_s: float, ended: bool) -> None:
         """*timeout_s* is 0 for a call without a deadline."""
-        self.connection = link.relay
+        self.connection = self.relay = relay
         self.stream_id = stream_id
+        self.request = request
         self.remote_open = not ended
-        self._link = link
-        self._request = request
-        self._flags = frames.END_STREAM if ended else 0
+        self.body_bytes_left = request.content_length
+        self.deadline_s = relay.last_read_s + timeout_s if timeout_s else None
+        self.number = b""
+        """See admission.py."""
+        self.call: GrpcioCall | None = None
+        """Set once grpcio has delivered the call."""
+        self.link: Link | None = None
+        self.link_id = 0
+        self.link_window_delta = 0
+        """The window for the request, minus the link's initial one."""
         self._timeout_s = timeout_s
-        self._deadline_s = self.connection.last_read_s + timeout_s
-        self._frames: list[bytes] | None = []
-        """The frames after the header block; None once the call no longer waits."""
-        self._buffered_bytes = self._flow_bytes = 0
-        if not request.literal_block:
-            request.literal_block = b"".join([encode_literal(*each) for each in request.fields if each[0] != _TIMEOUT])
-        self._count(len(request.literal_block) + OVERHEAD_BYTES)
+        self._input = bytearray()
+        self._owes_end = ended
+        self._ungranted_bytes = 0
+        if request.unary is None:
+            self.counted_bytes_max = 0
+        if self.deadline_s is not None:
+            self.bucket = relay.server.deadlines.add(self, self.deadline_s)
 
-    def relay(self, kind: int, flags: int, payload: bytes) -> None:
-        """Pass on a frame of the client, now or with the call."""
-        frame = frames.frame(kind, flags, self.stream_id, payload)
-        if kind == frames.DATA and flags & frames.END_STREAM:
-            self.remote_open = False
-        if self._frames is None:
-            self._link.send(frame)
-        else:
-            self._frames.append(frame)
-            self._flow_bytes += len(payload) if kind == frames.DATA else 0
-            self._count(len(frame) + OVERHEAD_BYTES)
+    def has_time(self, now_s: float) -> bool:
+        return self.deadline_s is None or self.deadline_s - now_s >= min(SERVICE_S, self._timeout_s / 2)
 
-    def pass_on(self, now_s: float) -> bool:
-        """Send the waiting call to grpcio; return False if it is too late for that."""
-        assert self._frames is not None
-        block = self._request.literal_block
-        if self._timeout_s:
-            left_s = self._deadline_s - now_s
-            if left_s < min(SERVICE_S, self._timeout_s / 2):
-                self.bucket = self.connection.server.deadlines.add(self, self._deadline_s)
-                return False
-            block += encode_literal(_TIMEOUT, _timeout_text(left_s))
-        self._link.send(frames.header_frames(self._flags, self.stream_id, block))
-        for frame in self._frames:
-            self._link.send(frame)
-        self._stop_waiting()
-        return True
+    # -- the request ---------------------------------------------------------------------------------------------------
 
     def receive(self, payload: bytes, ended: bool) -> None:
-        """Pass on trailers, which gRPC's requests do not have, as the end of the request."""
-        self.relay(frames.DATA, frames.END_STREAM if ended else 0, payload)
+        if not self.done:
+            self._input += payload
+            self._owes_end = ended
+            self.relay.buffered_bytes += len(payload)
+            if self.link is not None:
+                self.link.enqueue(self)
+
+    def upload(self) -> tuple[int, int]:
+        return 0, 0
+
+    def send_input(self, link: Link, room_bytes: int) -> bool:
+        """Send a frame with at most *room_bytes* of the request; return whether more of it waits."""
+        payload = bytes(self._input[:room_bytes])
+        del self._input[:room_bytes]
+        self.relay.buffered_bytes -= len(payload)
+        is_last = self._owes_end and not self._input
+        if payload or is_last:
+            link.send_data(self, payload, frames.END_STREAM if is_last else 0)
+        if self._input:
+            return True
+        self._owes_end = False
+        self.grant()
+        return False
+
+    # -- the response --------------------------------------------------------------------------------------------------
+
+    def pass_headers(self, block: bytes, is_last: bool) -> None:
+        if is_last:
+            self._detach()
+            self.finish_with(frames.header_frames(frames.END_STREAM, self.stream_id, block))
+        else:
+            self.headers_sent = True
+            self.relay.out.append(frames.header_frames(0, self.stream_id, block))
+            self.relay.schedule_flush()
+
+    def pass_data(self, payload: bytes) -> None:
+        self._ungranted_bytes += len(payload)
+        self.send_data(payload)
+        if not self.unsent_bytes:
+            self.drained()
+
+    def drained(self) -> None:
+        if self.link is not None and self._ungranted_bytes >= RESPONSE_WINDOW_BYTES // 2:
+            self.link.send(frames.window_update_frame(self.link_id, self._ungranted_bytes))
+            self._ungranted_bytes = 0
+        super().drained()
+
+    # -- the end -------------------------------------------------------------------------------------------------------
 
     def expired(self, now_s: float) -> None:
         del now_s
-        self.lost(DEADLINE)
-        self.finish_with(trailers_frame(self.stream_id, DEADLINE, alone=True))
+        self.abort(DEADLINE)
+
+    def abort(self, status: Status) -> None:
+        """End the stream without grpcio; queued data is dropped."""
+        self.lost(status)
+        self.drop_queue()
+        self.finish_with(trailers_frame(self.stream_id, status, alone=not self.headers_sent))
 
     def lost(self, status: Status) -> None:
-        if self._frames is None:
-            self._link.send(frames.reset_frame(self.stream_id, frames.ErrorCode.CANCEL))
+        if self.done:
             return
-        self._request.tally.started += 1
-        self._request.tally.end(status.code)
-        self._link.relay.waiting.pop(self, None)
-        self.connection.receive_window -= self._flow_bytes  # grpcio will not extend the window for these
-        self._stop_waiting()
+        if self.link is not None:
+            self.link.send(frames.reset_frame(self.link_id, frames.ErrorCode.CANCEL))
+        if self.call is None:
+            self.relay.withdraw(self)
+            self.request.tally.started += 1
+            self.request.tally.end(status.code)
+        self._detach()
+
+    def _detach(self) -> None:
+        self.done = True
+        self.relay.buffered_bytes -= len(self._input)
+        self._input.clear()
         if self.bucket is not None:
             self.bucket.pop(self, None)
-            self.bucket = None
-
-    def _stop_waiting(self) -> None:
-        self._frames = None
-        self._count(-self._buffered_bytes)
-
-    def _count(self, change_bytes: int) -> None:
-        self._buffered_bytes += change_bytes
-        self.connection.buffered_bytes += change_bytes
-
-
-def _timeout_text(timeout_s: float) -> bytes:
-    count = int(timeout_s * 1000) + 1
-    return b"%dm" % count if count <= _TIMEOUT_VALUE_MAX else b"%dS" % min(count // 1000 + 1, _TIMEOUT_VALUE_MAX)
+        if self.link is not None:
+            self.link.remove(self)
+        if self.call is None:
+            self.relay.admission.end(self.number)
+        else:
+            self.call.follow()
+        self.bucket = self.link = self.call = None

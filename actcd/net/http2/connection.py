@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.net.fair_queue import PIECE_BYTES
 from actcd.net.http2 import flood_protection as guard
 from actcd.net.http2 import frames
-from actcd.net.http2.frame_handler import CONNECTION_WINDOW_BYTES, FrameHandler
+from actcd.net.http2.frame_handler import FrameHandler
 from actcd.net.http2.frames import (
     DATA,
     END_HEADERS,
@@ -55,10 +55,8 @@ _LARGEST_HEAD: Final = frames.PAYLOAD_BYTES_DEFAULT << 8 | 0xFF
 class Http2Connection(FrameHandler):
     """Serves HTTP/2 on *transport*, from the client's preface on.  asyncio sees it as an Http2Protocol."""
 
-    def __init__(
-        self, server: ServerState, transport: asyncio.Transport, window_bytes: int = CONNECTION_WINDOW_BYTES
-    ) -> None:
-        super().__init__(server, transport, window_bytes)
+    def __init__(self, server: ServerState, transport: asyncio.Transport) -> None:
+        super().__init__(server, transport)
         self._buffer = server.hurried_buffer
         self._rest = b""
         """Input that is not handled yet."""

@@ -43,12 +43,12 @@ TIMEOUTS_MAX: Final = 4096
 class FrameHandler(ConnectionLifecycle):
     """The receiving half of a connection; Http2Connection adds the read buffer and the hot path."""
 
-    def __init__(self, server: ServerState, transport: asyncio.Transport, window_bytes: int) -> None:
+    def __init__(self, server: ServerState, transport: asyncio.Transport) -> None:
         super().__init__(server, transport)
         limits = server.limits
         self.block_cache: HeaderBlockCache[Request] = HeaderBlockCache()
         self.ids_skipped = False
-        self.receive_window = window_bytes
+        self.receive_window = CONNECTION_WINDOW_BYTES
         self.buffered_bytes = 0
         self.stream_window_min = 0
         """The lowest legal value of a stream's receive window; negative once the windows have been wide."""
@@ -73,7 +73,7 @@ class FrameHandler(ConnectionLifecycle):
         if limits.concurrent_streams_max < 0xFFFFFFFF:
             settings[frames.SETTINGS_MAX_CONCURRENT_STREAMS] = limits.concurrent_streams_max
         self.out.append(frames.settings_frame(settings))
-        increment = window_bytes - frames.WINDOW_BYTES_DEFAULT
+        increment = CONNECTION_WINDOW_BYTES - frames.WINDOW_BYTES_DEFAULT
         self.out.append(frames.window_update_frame(0, increment))
         self.schedule_flush()
 
@@ -200,7 +200,7 @@ class FrameHandler(ConnectionLifecycle):
         decoded = self._decode(block)
         if decoded.size_bytes > self.server.limits.header_list_bytes_max:
             return None
-        request = Request(decoded.fields, self.server.routes)
+        request = Request(decoded.fields, self.server.routes, decoded.size_bytes)
         timeout_s: float | Status | None = None
         for name, value in decoded.fields:
             if name == b"grpc-timeout":
@@ -265,12 +265,9 @@ class FrameHandler(ConnectionLifecycle):
             self.charge(guard.SETTINGS_COST + len(self.streams) // guard.STREAMS_PER_SETTINGS_COST)
         self._written_at_settings = self.written_bytes
         self.apply_settings(frames.parse_settings(payload))
-        self.acknowledge_settings()
+        self.out.append(frames.SETTINGS_ACK)
         if self.greeted_at_s is None:
             self.settings_received()
-
-    def acknowledge_settings(self) -> None:
-        self.out.append(frames.SETTINGS_ACK)
 
     def _push_promise(self, _flags: int, _stream_id: int, _payload: bytes) -> None:
         raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "PUSH_PROMISE from a client")

@@ -42,25 +42,27 @@ class Request:
         "fields",
         "grpc",
         "is_gzip",
-        "literal_block",
         "metadata_fields",
         "method",
         "path",
         "quick",
         "refusal",
+        "relayed_block",
+        "size_bytes",
         "stream",
         "tally",
         "unary",
     )
 
-    def __init__(self, fields: Sequence[Field], routes: Routes) -> None:
+    def __init__(self, fields: Sequence[Field], routes: Routes, size_bytes: int = 0) -> None:
         pseudo = _check(fields)
         self.fields: Final = tuple(fields)
         self.method: Final = pseudo.get(b":method", b"").decode("latin-1")
         self.path: Final = _text(pseudo.get(b":path", b""))
         self.metadata_fields: Mapping[str, Sequence[str]] | None = None  # created on first use
-        self.literal_block = b""
-        """The fields as a relay encodes them, once it has."""
+        self.size_bytes: Final = size_bytes
+        self.relayed_block = b""
+        """The fields that a relay sends to grpcio, once it has encoded them."""
         self.authority: Final = _text(pseudo.get(b":authority", b""))
         self.content_length: int | None = None
         self.encoding = "identity"

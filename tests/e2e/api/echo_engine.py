@@ -108,7 +108,7 @@ class Bidi:
 
 
 class Open(Bidi):
-    """Echoes each message, but does not finish: in grpcio a cancelled stream may look half closed at first."""
+    """Echoes each message, but does not finish at a half close."""
 
     def on_half_close(self) -> None:
         pass

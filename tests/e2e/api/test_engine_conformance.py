@@ -160,8 +160,7 @@ def test_a_cancelled_stream_notifies_its_handler(engine: Engine, channel: grpc.C
     call.cancel()
     requests.put(None)
     status = engine.service.ends.get(timeout=WAIT_S)
-    # grpcio may report the end of the client's input before the cancellation. Bidi has finished with OK by then.
-    assert status.code == Code.CANCELLED or (engine.kind, status) == ("grpcio", OK)
+    assert status.code == Code.CANCELLED
     assert engine.service.ends.empty()
 
 

@@ -3,7 +3,6 @@
 import json
 import socket
 import stat
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -12,10 +11,10 @@ from tempfile import TemporaryDirectory
 import hpack
 import pytest
 
-from actcd.net.grpcio.admission import ROUND_COUNT, Admission
+from actcd.net.grpcio.admission import Admission
+from actcd.net.grpcio.relayed_stream import RESPONSE_WINDOW_BYTES
 from actcd.net.http2 import frames
-from actcd.net.http2.frames import DATA, END_STREAM, HEADERS, RST_STREAM, WINDOW_UPDATE, ErrorCode, frame
-from actcd.net.http2.stream import WIDE_WINDOW_BYTES
+from actcd.net.http2.frames import DATA, END_STREAM, HEADERS, ErrorCode, frame
 from tests.e2e.api.echo_engine import WAIT_S, Engine, eventually, unary_unary
 
 pytestmark = pytest.mark.e2e
@@ -26,24 +25,21 @@ class Caller:
 
     def __init__(self, engine):
         self.link = socket.create_connection(("127.0.0.1", engine.port), WAIT_S)
-        self.window = frames.WINDOW_BYTES_DEFAULT
         self._input, self._encoder, self._decoder = self.link.makefile("rb"), hpack.Encoder(), hpack.Decoder()
         self._stream_id = -1
         self.link.sendall(frames.PREFACE + frames.settings_frame({}))
 
-    def call(self, method="Echo", message=b"", headers=()):
+    def call(self, method="Echo", message=b"", headers=(), raw=None):
         self._stream_id += 2
         fields = {":method": "POST", ":scheme": "http", ":authority": "test", ":path": f"/test.Echo/{method}"}
         block = self._encoder.encode({**fields, "content-type": "application/grpc", "te": "trailers", **dict(headers)})
-        body = frame(DATA, END_STREAM, self._stream_id, len(message).to_bytes(5) + message)
-        self.window -= len(body) - 9
+        body = frame(DATA, END_STREAM, self._stream_id, len(message).to_bytes(5) + message if raw is None else raw)
         self.link.sendall(frames.header_frames(0, self._stream_id, block) + body)
         return self._stream_id
 
     def read(self):
         head, flags, stream_id = frames.FRAME_HEADER.unpack(self._input.read(9))
         kind, payload = head & 0xFF, self._input.read(head >> 8)
-        self.window += int.from_bytes(payload) if (kind, stream_id) == (WINDOW_UPDATE, 0) else 0
         return kind, flags, stream_id, dict(self._decoder.decode(payload)) if kind == HEADERS else payload
 
     def wait(self, *wanted):
@@ -80,6 +76,19 @@ def full_queue():
         yield
 
 
+def links(engine):
+    return engine.listener._grpcio.admission._links
+
+
+def relays(engine):
+    return list(engine.listener._server.connections)
+
+
+def is_idle(engine):
+    in_relays = any(each.queued_bytes or each.buffered_bytes or each.streams for each in relays(engine))
+    return not (in_relays or any(each._streams for each in links(engine)) or engine.listener._grpcio.admission._queued)
+
+
 def sees_own_address(engine):
     with closing(Caller(engine)) as caller:
         peer = json.loads(caller.wait(DATA, caller.call("Describe"))[5:])["peer"]
@@ -90,7 +99,7 @@ def sees_own_address(engine):
 def test_connections_that_replace_each_other_keep_their_addresses_and_leave_nothing(engine):
     with ThreadPoolExecutor(40) as pool:
         assert all(pool.map(sees_own_address, [engine] * 400))
-    eventually(lambda: not engine.listener._grpcio.links.relays and all(each.done for each in engine.service.held))
+    eventually(lambda: is_idle(engine) and all(each.done for each in engine.service.held))
 
 
 def test_without_proc_the_socket_is_in_a_private_folder_which_a_later_start_tidies(monkeypatch):
@@ -112,33 +121,21 @@ def test_without_proc_the_socket_is_in_a_private_folder_which_a_later_start_tidi
 def test_a_call_that_expires_while_it_waits_is_not_served(engine, caller):
     with full_queue():
         late = caller.call("Never", headers={"grpc-timeout": "50m"})
-        caller.synchronize()
-        time.sleep(0.1)
-        began_s = time.monotonic()
-        caller.call("Never", headers={"grpc-timeout": "1H"})
-        caller.synchronize()
-        read_s = time.monotonic()
-        time.sleep(2)
-    caller.call()
-    assert caller.wait(HEADERS, late)["grpc-status"] == "4"
-    eventually(lambda: engine.service.held)
-    [served] = engine.service.held
-    assert began_s - 1 < served.deadline_s - 3600 < read_s + 1.9, "its wait counts"
+        assert caller.wait(HEADERS, late)["grpc-status"] == "4"
+    assert caller.wait(DATA, caller.call())
+    assert not engine.service.held
 
 
-def test_calls_that_are_cancelled_while_they_wait_are_not_served_and_return_their_window(engine, caller):
+def test_calls_that_are_cancelled_while_they_wait_are_not_served(engine, caller):
     caller.synchronize()
-    assert caller.window == WIDE_WINDOW_BYTES
     with full_queue():
         for number in range(400):
-            while caller.window < 16_005:
-                caller.read()
             stream_id = caller.call("Never", bytes(16_000), {"number": str(number)})
             caller.link.sendall(frames.reset_frame(stream_id, ErrorCode.CANCEL))
         caller.synchronize()
     assert caller.wait(DATA, caller.call(message=b"x", headers={"number": "399"}))[5:] == b"x"
     assert not engine.service.held
-    assert caller.window <= WIDE_WINDOW_BYTES
+    eventually(lambda: is_idle(engine))
 
 
 def test_a_light_client_overtakes_a_burst(engine, caller):
@@ -155,20 +152,72 @@ def test_a_light_client_overtakes_a_burst(engine, caller):
     assert [each.metadata["count"] for each in engine.service.held].index(["1"]) < 1500
 
 
-def test_calls_that_grpcio_rejects_unreported_do_not_block_later_ones(caller):
-    for _ in range(3 * ROUND_COUNT):
-        caller.call(headers={"te": "other"})
-    assert caller.wait(DATA, caller.call(message=b"x"))[5:] == b"x"
+@pytest.mark.parametrize("encoding", ["identity", "gzip", "deflate", "\x7f" * 20_000], ids=lambda each: each[:8])
+def test_no_malformed_message_ends_the_link_that_others_share(engine, caller, encoding):
+    caller.call("Never")
+    eventually(lambda: engine.service.held)
+    for raw in (b"", b"\0", b"\7\0\0\0\0", b"\1\0\0\0\1x", b"\0\xff\xff\xff\xffx", bytes(10), b"\0\0\0\0\2x"):
+        for method in ("Echo", "Bidi"):
+            stream_id = caller.call(method, headers={"grpc-encoding": encoding}, raw=raw)
+            while "grpc-status" not in caller.wait(HEADERS, stream_id):
+                pass
+    with engine.channel() as channel:
+        assert unary_unary(channel, "Echo").future(bytes(20 << 20), timeout=WAIT_S).code().name == "RESOURCE_EXHAUSTED"
+    assert not engine.service.held[0].done
+
+
+def test_a_link_without_stream_ids_is_replaced_and_closes_after_its_last_call(engine, caller):
+    old = caller.call("Never")
+    eventually(lambda: engine.service.held)
+    [link] = links(engine)
+    link._next_id = frames.STREAM_ID_MAX - 2
+    for _ in range(5):
+        assert caller.wait(DATA, caller.call())
+    engine.loop.call_soon_threadsafe(engine.service.held[0].reply, b"old")
+    assert caller.wait(DATA, old)[5:] == b"old"
+    eventually(lambda: [each.is_closed for each in links(engine)] == [True, False])
+
+
+def test_a_broken_link_fails_its_calls_and_is_replaced(engine, caller):
+    old = caller.call("Never")
+    eventually(lambda: engine.service.held)
+    links(engine)[0]._socket.shutdown(socket.SHUT_RDWR)
+    assert caller.wait(HEADERS, old)["grpc-status"] == "14"
+    assert caller.wait(DATA, caller.call())
+    eventually(lambda: engine.service.held[0].done)
+
+
+def test_streams_that_are_not_read_do_not_hold_up_other_clients(engine, caller):
+    for _ in range(20):
+        caller.call("Count", b"[1000, 100000]")
+    caller.synchronize()
+    [relay] = relays(engine)
+    eventually(lambda: all(each.unsent_bytes for each in list(relay.streams.values())))
+    assert sees_own_address(engine)
+    assert max(each.unsent_bytes for each in list(relay.streams.values())) <= RESPONSE_WINDOW_BYTES
+
+
+def test_a_connection_with_too_many_waiting_calls_is_read_again_when_they_have_passed(engine, caller, monkeypatch):
+    monkeypatch.setattr("actcd.net.grpcio.relay.WAITING_BYTES_MAX", 1000)
+    caller.synchronize()
+    [relay] = relays(engine)
+    with full_queue():
+        for _ in range(10):
+            caller.call()
+        eventually(lambda: not relay.transport.is_reading())
+        last = caller.call()
+    assert sees_own_address(engine)
+    assert caller.wait(DATA, last)
 
 
 def test_unread_responses_hold_up_further_calls_until_they_are_read(engine, caller, monkeypatch):
     monkeypatch.setattr("actcd.net.http2.lifecycle.QUEUED_BYTES_MAX", 100_000)
+    caller.synchronize()
     last = [caller.call(message=bytes(16_000)) for _ in range(100)][-1]
-    relays = engine.listener._grpcio.links.relays
-    eventually(lambda: any(len(each.held) > 80 for each in list(relays.values())))
+    eventually(lambda: any(len(each.held) > 40 for each in relays(engine)))
     caller.link.sendall(frames.window_update_frame(0, 1 << 30))
     assert caller.wait(DATA, last)
-    eventually(lambda: not any(each.queued_bytes or each.streams or each.held for each in relays.values()))
+    eventually(lambda: is_idle(engine))
 
 
 def test_a_first_request_may_fill_the_announced_window_at_once(engine):
@@ -177,18 +226,8 @@ def test_a_first_request_may_fill_the_announced_window_at_once(engine):
         assert {len(each.result()) for each in calls} == {2_000_000}
 
 
-def test_each_change_of_settings_is_acknowledged_once_and_limits_grpcio(caller):
-    caller.wait(DATA, caller.call())
-    caller.link.sendall(frames.settings_frame({frames.SETTINGS_INITIAL_WINDOW_SIZE: 7}))
-    caller.call(message=b"abcdef")
-    seen = [caller.read()]
-    while seen[-1][0] != DATA:
-        seen.append(caller.read())
-    assert ([each[1] for each in seen if each[0] == frames.SETTINGS], seen[-1][3][5:]) == ([frames.ACK], b"ab")
-
-
-def test_plain_http_after_grpc_is_told_to_use_another_connection(caller):
-    caller.call()
-    plain = caller.call(headers={"content-type": "text/plain"})
-    assert int.from_bytes(caller.wait(RST_STREAM, plain)) == ErrorCode.HTTP_1_1_REQUIRED
-    assert caller.wait(DATA, caller.call())
+def test_one_connection_serves_plain_http_and_grpc(caller):
+    for _ in range(2):
+        assert json.loads(caller.wait(DATA, caller.call(headers={"content-type": "text/plain"})))["size"] == 5
+        assert caller.wait(DATA, stream_id := caller.call(message=b"x"))[5:] == b"x"
+        assert caller.wait(HEADERS, stream_id) == {"grpc-status": "0", "grpc-message": ""}

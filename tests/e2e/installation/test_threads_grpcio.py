@@ -163,7 +163,7 @@ def test_relayed_clients_leave_descriptors_for_files_and_a_refusal_is_logged(tmp
     with running(Server(program, tmp_path, {"log-level": "warn"})) as server:
         with ExitStack() as stack:
             options = [("grpc.use_local_subchannel_pool", 1)]
-            channels = [stack.enter_context(grpc.insecure_channel(server.endpoint, options)) for _ in range(120)]
+            channels = [stack.enter_context(grpc.insecure_channel(server.endpoint, options)) for _ in range(260)]
             calls = [KVStub(each).Put.future(PutRequest(key=b"k"), timeout=60) for each in channels]
             assert {each.code().name for each in calls} == {"OK", "UNAVAILABLE"}
             opened = Path(f"/proc/{server.pid}/fd")
