@@ -39,9 +39,8 @@ class Admission:
         """The last one takes new calls."""
 
     def add(self, relay: Relay) -> None:
-        """Note that *relay* has waiting calls."""
+        """Note that *relay* has waiting calls.  Call `admit` at the end of the turn."""
         self._relays[relay] = None
-        self.admit()
 
     def admit(self) -> None:
         """Run a round if there is room."""

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from actcd.net.grpcio.internals import BatchOperationEvent
     from actcd.net.grpcio.port import GrpcioPort
 
-TURN_S: Final = 0.001
+TURN_S: Final = 0.003
 """Longest time for events in one turn of the loop."""
 
 

@@ -37,7 +37,7 @@ class GrpcioServer:
         self.admission = Admission(port.address, asyncio.get_running_loop().call_later)
         self._port = port
         self._on_batch_end = on_batch_end
-        self._events = Completions(port, fatal, self._end_batch)
+        self._events = Completions(port, fatal, self.end_batch)
         self._shared = Shared(self._events, routes, limits.receive_message_bytes_max)
         self._is_accepting = False
         self._closing = asyncio.Event()
@@ -66,7 +66,7 @@ class GrpcioServer:
         if stream is not None:
             self._serve(event.call, stream)  # otherwise grpcio frees the call with its last reference
 
-    def _end_batch(self) -> None:
+    def end_batch(self) -> None:
         self.admission.admit()
         self._on_batch_end()
 

@@ -26,6 +26,7 @@ WINDOW_BYTES: Final = 1 << 20
 """The link's window in each direction.  It is small, because a short call waits behind that many bytes."""
 BROKEN: Final = Status(Code.UNAVAILABLE, "grpcio has ended the call")
 
+_pack: Final = frames.FRAME_HEADER.pack
 _unpack: Final = frames.FRAME_HEADER.unpack_from
 
 
@@ -94,7 +95,8 @@ class Link:
     def send_data(self, stream: RelayedStream, payload: bytes, flags: int) -> None:
         self._window -= len(payload)
         stream.link_window_delta -= len(payload)
-        self._out.append(frames.frame(frames.DATA, flags, stream.link_id, payload))
+        self._out.append(_pack(len(payload) << 8 | frames.DATA, flags, stream.link_id))
+        self._out.append(payload)
 
     def _schedule(self) -> None:
         if not self._is_scheduled:
@@ -108,9 +110,7 @@ class Link:
         end_window = max(self._window - WINDOW_BYTES, 0)  # grpcio enlarges its window for large messages
         while self._pending and self._window > end_window:
             stream = self._pending.popitem(last=False)[0]
-            room_bytes = min(
-                self._window, self._initial_window + stream.link_window_delta, frames.PAYLOAD_BYTES_DEFAULT
-            )
+            room_bytes = min(self._window, self._initial_window + stream.link_window_delta)
             if stream.send_input(self, max(room_bytes, 0)) and room_bytes > 0:
                 self._pending[stream] = None
         if self._out:
@@ -214,7 +214,9 @@ def _block_of(request: Request) -> bytes:
     """Return the fields that grpcio needs.  Services take the metadata from *request* itself."""
     if not request.relayed_block:
         fields = {":method": "POST", ":scheme": "http", ":path": request.path, "content-type": "application/grpc"}
-        fields |= {"te": "trailers", "grpc-encoding": request.encoding}
+        fields["te"] = "trailers"
+        if request.encoding != "identity":
+            fields["grpc-encoding"] = request.encoding
         request.relayed_block = b"".join(
             [encode_literal(name.encode(), text.encode()) for name, text in fields.items()]
         )

@@ -27,6 +27,7 @@ class GrpcioListener(NativeListener):
         super().__init__(*arguments, **options)
         assert self._on_batch_end is not None
         self._grpcio = GrpcioServer(port, self._routes, self._limits, self._fatal, self._on_batch_end)
+        self._on_batch_end = self._grpcio.end_batch
         self._new_http2 = partial(Relay, self._grpcio.admission)
 
     @override

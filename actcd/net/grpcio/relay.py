@@ -47,11 +47,7 @@ class Relay(Http2Connection):
         self.streams[stream_id] = stream
         self.waiting[stream] = None
         self._count_waiting(request.size_bytes)
-
-    def flush(self) -> None:
-        if self.waiting:
-            self.admission.add(self)
-        super().flush()
+        self.admission.add(self)
 
     def pass_calls(self, count: int) -> None:
         """Send up to *count* waiting calls to grpcio."""

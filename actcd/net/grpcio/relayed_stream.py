@@ -44,7 +44,7 @@ class RelayedStream(Http2Stream):
         self.link_window_delta = 0
         """The window for the request, minus the link's initial one."""
         self._timeout_s = timeout_s
-        self._input = bytearray()
+        self._input: list[bytes] = []
         self._owes_end = ended
         self._ungranted_bytes = 0
         if request.unary is None:
@@ -59,7 +59,10 @@ class RelayedStream(Http2Stream):
 
     def receive(self, payload: bytes, ended: bool) -> None:
         if not self.done:
-            self._input += payload
+            if self._input and len(self._input[-1]) + len(payload) <= frames.PAYLOAD_BYTES_DEFAULT:
+                self._input[-1] += payload
+            else:
+                self._input.append(payload)
             self._owes_end = ended
             self.relay.buffered_bytes += len(payload)
             if self.link is not None:
@@ -70,8 +73,10 @@ class RelayedStream(Http2Stream):
 
     def send_input(self, link: Link, room_bytes: int) -> bool:
         """Send a frame with at most *room_bytes* of the request; return whether more of it waits."""
-        payload = bytes(self._input[:room_bytes])
-        del self._input[:room_bytes]
+        payload = self._input.pop(0) if self._input else b""
+        if len(payload) > room_bytes:
+            self._input.insert(0, payload[room_bytes:])
+            payload = payload[:room_bytes]
         self.relay.buffered_bytes -= len(payload)
         is_last = self._owes_end and not self._input
         if payload or is_last:
@@ -130,8 +135,8 @@ class RelayedStream(Http2Stream):
 
     def _detach(self) -> None:
         self.done = True
-        self.relay.buffered_bytes -= len(self._input)
-        self._input.clear()
+        while self._input:
+            self.relay.buffered_bytes -= len(self._input.pop())
         if self.bucket is not None:
             self.bucket.pop(self, None)
         if self.link is not None:
