@@ -28,12 +28,6 @@ if TYPE_CHECKING:
     requests."""
 
 
-ALONE_AFTER_S: Final = 20e-6
-"""Detects a single busy connection.  If only one connection had input in the last turn of the event loop, and the next
-read comes at least this long after it, the batch ends immediately instead of waiting for input of others.  Others that
-were ready would have been read within a few microseconds of the last turn; then batches are collected again."""
-
-
 FLUSH_S: Final = 0.005
 """Time for sending in one turn of the event loop.  Connections that are not flushed within it wait for the next
 turn."""
@@ -120,7 +114,7 @@ class ServerState:
         self._undelivered_end = False
         self._delivering = 0
         self._was_alone = False
-        self._turn_ended_s = 0.0
+        self._last_reader_id = 0
         self._unflushed: list[Flushable] = []
         self._notices: list[tuple[supervision.Owner, Callable[[], None]]] = []
 
@@ -168,25 +162,29 @@ class ServerState:
                 self._schedule()
                 break
 
-    def handle_input(self, reader: QueuedConnection, read_s: float) -> None:
-        """Let *reader* handle its input, which was read at *read_s*: now, or when the fair queue serves it."""
+    def handle_input(self, reader: QueuedConnection) -> None:
+        """Let *reader* handle its input: now, or when the fair queue serves it."""
         self.delivering = True
         try:
             self.input.take(reader)
         finally:  # other connections may have delivered requests, and need the end of the batch even after an error
-            self._delivered(read_s)
+            self._delivered(id(reader))
 
     def handle_later(self, reader: QueuedConnection) -> None:
         """Let *reader* handle its buffered input at the end of this turn, or when the fair queue serves it."""
         self.input.put(reader)
         self._schedule()
 
-    def _delivered(self, read_s: float) -> None:
-        """Schedule the end of the batch: requests from a read at *read_s* may have been delivered to services."""
+    def _delivered(self, reader_id: int) -> None:
+        """Schedule the end of the batch, because requests may have been delivered to services.
+
+        If the last batch had the input of this connection alone, end it now instead of waiting for that of others.
+        """
+        is_same, self._last_reader_id = reader_id == self._last_reader_id, reader_id
         self.delivering = False
         self._undelivered_end = True
         self._delivering += 1
-        if self._was_alone and not self._scheduled and read_s - self._turn_ended_s > ALONE_AFTER_S:
+        if self._was_alone and not self._scheduled and is_same:
             self._scheduled = True  # responses given in it must not schedule another
             self._end_turn()
         else:
@@ -225,7 +223,6 @@ class ServerState:
         if self.input:
             self._go_on()
         self.input.begin_turn()
-        self._turn_ended_s = self.now()
 
     def _go_on(self) -> None:
         # Runs after the responses to light clients are sent.  The batch of the requests delivered here ends with the

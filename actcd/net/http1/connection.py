@@ -67,7 +67,7 @@ class Http1Connection(SharedBufferProtocol):
         if self._closing:
             return
         self._parser.feed(data)
-        self._server.handle_input(self, self._server.now())
+        self._server.handle_input(self)
         self._update_reading()
 
     def proceed(self) -> bool:

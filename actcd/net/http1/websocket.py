@@ -244,7 +244,7 @@ class WebSocket(SharedBufferProtocol):
     def data_received(self, data: bytes) -> None:
         if not self._closed:
             self._unread += data
-            self._server.handle_input(self, self._server.now())
+            self._server.handle_input(self)
             self._update_reading()
 
     def proceed(self) -> bool:

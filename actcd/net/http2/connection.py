@@ -83,7 +83,7 @@ class Http2Connection(FrameHandler):
         self._rest = self._rest + data if self._rest else data
         self.last_read_s = self.server.now()
         self.earlier_stream_id = self.last_stream_id
-        self.server.handle_input(self, self.last_read_s)
+        self.server.handle_input(self)
         if self.queued and len(self._rest) > len(self.get_buffer(0)):
             self.read_ahead = True
             self.update_reading()

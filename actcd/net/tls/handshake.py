@@ -132,7 +132,7 @@ class HandshakeConnection(SharedBufferProtocol):
         self._unread += data
         if self._tls is None:
             self._stop_waiting()  # the client waits for us now, so it neither times out nor is displaced
-        self._server.handle_input(self, self._server.now())
+        self._server.handle_input(self)
         # The end of a handshake may come with a request, which the end of the connection must not overtake.
         if len(self._unread) > (HELLO_BYTES if self._tls is None else 0) and self._transport is not None:
             self._transport.pause_reading()

@@ -35,3 +35,23 @@ def test_large_responses_are_sent_in_several_turns() -> None:
         turns += 1
     assert turns >= 4
     assert sent == connections
+
+
+class Reader:
+    used_s, queued = 0.0, False
+
+    def proceed(self):
+        return False
+
+
+def test_only_a_lone_connection_ends_its_batches_at_once_however_long_a_read_takes():
+    world, batches, readers = World(), [], [Reader() for _ in range(10)]
+    world.commons._on_batch_end = lambda: batches.append(True)
+    world.commons.handle_input(readers[0])
+    world.loop.turn()
+    for reader in readers:
+        world.loop.now_s += 0.001  # as for decrypting
+        world.commons.handle_input(reader)
+        assert len(batches) == 2
+    world.loop.turn()
+    assert len(batches) == 3
