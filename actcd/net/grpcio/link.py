@@ -19,6 +19,7 @@ from actcd.net.rpc import Code, Status
 if TYPE_CHECKING:
     import socket
 
+    from actcd.net.grpcio.relay import Relay
     from actcd.net.http2.request import Request
     from actcd.net.server_state import ServerState
 
@@ -38,8 +39,8 @@ class Link:
         self._socket = connected
         self._loop = asyncio.get_running_loop()
         self._streams: dict[int, RelayedStream] = {}
-        self._pending: OrderedDict[RelayedStream, None] = OrderedDict()
-        """The streams with input to send; they alternate."""
+        self._pending: OrderedDict[Relay, dict[RelayedStream, None]] = OrderedDict()
+        """The streams with input to send.  Their connections alternate, and so do the streams of each."""
         self._next_id = 1
         self._window = self._initial_window = frames.WINDOW_BYTES_DEFAULT
         self._ungranted_bytes = 0
@@ -68,7 +69,6 @@ class Link:
 
     def remove(self, stream: RelayedStream) -> None:
         del self._streams[stream.link_id]
-        self._pending.pop(stream, None)
         if not self._streams and not self.takes_calls:
             self.abort()
 
@@ -79,6 +79,7 @@ class Link:
             self._loop.remove_reader(self._socket)
             self._loop.remove_writer(self._socket)
             self._socket.close()
+            self._pending.clear()
             for stream in list(self._streams.values()):
                 stream.abort(BROKEN)
 
@@ -89,7 +90,7 @@ class Link:
         self._schedule()
 
     def enqueue(self, stream: RelayedStream) -> None:
-        self._pending[stream] = None
+        self._pending.setdefault(stream.relay, {})[stream] = None
         self._schedule()
 
     def send_data(self, stream: RelayedStream, payload: bytes, flags: int) -> None:
@@ -109,10 +110,14 @@ class Link:
             return
         end_window = max(self._window - WINDOW_BYTES, 0)  # grpcio enlarges its window for large messages
         while self._pending and self._window > end_window:
-            stream = self._pending.popitem(last=False)[0]
-            room_bytes = min(self._window, self._initial_window + stream.link_window_delta)
-            if stream.send_input(self, max(room_bytes, 0)) and room_bytes > 0:
-                self._pending[stream] = None
+            relay, streams = self._pending.popitem(last=False)
+            stream = next(iter(streams))
+            del streams[stream]
+            room_bytes = max(min(self._window, self._initial_window + stream.link_window_delta), 0)
+            if not stream.done and stream.send_input(self, room_bytes) and room_bytes:
+                streams[stream] = None
+            if streams:
+                self._pending[relay] = streams
         if self._out:
             self._write(b"".join(self._out))
         if self._pending and self._window:

@@ -1,6 +1,6 @@
 """A client's gRPC stream, which continues as a stream of the link to grpcio.
 
-Its DATA passes unread in both directions.  Each side gets more window only when the other has taken all bytes so far.
+Its messages pass unread in both directions.  Each side gets more window only when the other has taken all bytes so far.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from actcd.net.http2 import frames
 from actcd.net.http2.grpc_framing import trailers_frame
 from actcd.net.http2.grpc_unary import DEADLINE
 from actcd.net.http2.stream import Http2Stream
+from actcd.net.rpc import Code, Status
 
 if TYPE_CHECKING:
     from actcd.net.grpcio.calls import GrpcioCall
     from actcd.net.grpcio.link import Link
     from actcd.net.grpcio.relay import Relay
     from actcd.net.http2.request import Request
-    from actcd.net.rpc import Status
 
 RESPONSE_WINDOW_BYTES: Final = 256 << 10
 """How far grpcio may be ahead of the client on one stream."""
@@ -45,6 +45,9 @@ class RelayedStream(Http2Stream):
         """The window for the request, minus the link's initial one."""
         self._timeout_s = timeout_s
         self._input: list[bytes] = []
+        self._prefix = b""
+        self._message_bytes_left = 0
+        """The start of a request's prefix, and the bytes before the next prefix."""
         self._owes_end = ended
         self._ungranted_bytes = 0
         if request.unary is None:
@@ -58,7 +61,7 @@ class RelayedStream(Http2Stream):
     # -- the request ---------------------------------------------------------------------------------------------------
 
     def receive(self, payload: bytes, ended: bool) -> None:
-        if not self.done:
+        if not self.done and self._check_prefixes(payload):
             if self._input and len(self._input[-1]) + len(payload) <= frames.PAYLOAD_BYTES_DEFAULT:
                 self._input[-1] += payload
             else:
@@ -67,6 +70,17 @@ class RelayedStream(Http2Stream):
             self.relay.buffered_bytes += len(payload)
             if self.link is not None:
                 self.link.enqueue(self)
+
+    def _check_prefixes(self, payload: bytes) -> bool:
+        """End the call at an unknown flag, for which grpcio would deliver an empty message."""
+        data, at = self._prefix + payload if self._prefix else payload, self._message_bytes_left
+        while at + 5 <= len(data) and data[at] <= 1:
+            at += 5 + (data[at + 1] << 24 | data[at + 2] << 16 | data[at + 3] << 8 | data[at + 4])
+        if at < len(data) and data[at] > 1:
+            self.abort(Status(Code.INTERNAL, f"grpc: received unexpected payload format {data[at]}"))
+            return False
+        self._prefix, self._message_bytes_left = data[at:], max(at - len(data), 0)
+        return True
 
     def upload(self) -> tuple[int, int]:
         return 0, 0

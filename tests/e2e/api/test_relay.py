@@ -12,6 +12,7 @@ import hpack
 import pytest
 
 from actcd.net.grpcio.admission import Admission
+from actcd.net.grpcio.link import Link
 from actcd.net.grpcio.relayed_stream import RESPONSE_WINDOW_BYTES
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import DATA, END_STREAM, HEADERS, ErrorCode, frame
@@ -231,3 +232,25 @@ def test_one_connection_serves_plain_http_and_grpc(caller):
         assert json.loads(caller.wait(DATA, caller.call(headers={"content-type": "text/plain"})))["size"] == 5
         assert caller.wait(DATA, stream_id := caller.call(message=b"x"))[5:] == b"x"
         assert caller.wait(HEADERS, stream_id) == {"grpc-status": "0", "grpc-message": ""}
+
+
+@pytest.mark.parametrize(("method", "before"), [("Never", b""), ("Sum", b"\0\0\0\0\2\7\7")])
+def test_a_message_with_an_unknown_flag_is_not_served_as_an_empty_one(engine, caller, method, before):
+    trailers = caller.wait(HEADERS, caller.call(method, raw=before + b"\2\0\0\0\1x"))
+    assert (trailers["grpc-message"], engine.service.held) == ("grpc: received unexpected payload format 2", [])
+
+
+def test_the_uploads_of_one_connection_share_its_part_of_the_link(engine, caller, monkeypatch):
+    with closing(Caller(engine)) as light:
+        with monkeypatch.context() as patch:
+            patch.setattr(Link, "flush", lambda _: None)
+            for each, count in ((caller, 50), (light, 1)):
+                for _ in range(count):
+                    each.call(message=bytes(count))
+                each.synchronize()
+            eventually(lambda: [len(each._streams) for each in links(engine)] == [51])
+        sizes = []
+        monkeypatch.setattr(Link, "send_data", lambda *arguments: sizes.append(len(arguments[2]) - 5))
+        engine.loop.call_soon_threadsafe(links(engine)[0].flush)
+        eventually(lambda: len(sizes) == 51)
+        assert sizes[:3] == [50, 1, 50]
