@@ -28,8 +28,8 @@ if TYPE_CHECKING:
 ANSWER_BYTES_MAX = 64 << 20
 """Longest response body that is accepted; bodies are buffered whole."""
 
-IDLE_PER_URL_MAX = 4
-"""Idle connections kept per URL (etcd's pipeline uses as many)."""
+IDLE_PER_URL_MAX = 2
+"""Idle connections kept per URL, as in Go.  With more, a cluster in one process could exceed 256 descriptors."""
 
 TIMEOUT_S_MIN = 5.0
 """Shortest read or write timeout.  Peers send heartbeats every third of it (BEAT_S in net.rafthttp.peer)."""
