@@ -108,7 +108,6 @@ class CatchUp(Run):
     def _install(self, _member):
         self._snapshots_count += 1
         self.cluster.schedule.after(self._story.breaks_after_s, partial(self._stream.break_off, self._leader.peers))
-        self.cluster.schedule.spent_s += self._story.install_s
         if burst_s := self._story.burst_s:
             self._clients[0].ends_s = 0.0
             burst = replace(WRITER, per_s=3 * WRITES_PER_S, lasts_s=burst_s)
@@ -116,6 +115,7 @@ class CatchUp(Run):
             for writer in (*writers, replace(WRITER, begins_s=3 * BURSTS_COUNT * burst_s)):
                 self._clients.append(Client(self, len(self._clients), writer))
                 self._clients[-1].ends_s += self.now_s
+        self.cluster.schedule.spent_s += self._story.install_s  # last, because it delays what is scheduled later
 
     def _pass(self, length_s):
         self.cluster.schedule.run_until(self.cluster.schedule.now_s + length_s)
