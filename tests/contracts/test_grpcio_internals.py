@@ -71,14 +71,6 @@ def test_a_cancellation_is_reported_when_asked_for_later_and_a_late_response_fai
     assert not run(port, accepted.call, internals.send_headers(None, 0), internals.send_message(b"", 0)).success
 
 
-def test_buffered_writes_complete_by_themselves_and_a_plain_one_sends_them(port, channel):
-    responses, call = channel.unary_stream("/a/b")(b"", timeout=WAIT_S), accept(port).call
-    run(port, call, internals.send_headers(None, 0))
-    for flags in (internals.BUFFER_HINT, internals.BUFFER_HINT, 0):
-        assert run(port, call, internals.send_message(b"x", flags)).success
-    assert [next(responses) for _ in range(3)] == [b"x"] * 3
-
-
 @needs_linux
 def test_the_socket_needs_no_temporary_folder_and_has_no_name_that_others_could_use(tmp_path, monkeypatch):
     monkeypatch.setattr("actcd.net.grpcio.port.TEMPORARY_FOLDERS", [tmp_path / "missing"])

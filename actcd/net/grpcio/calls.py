@@ -6,17 +6,17 @@ One object per call.  It starts batches of operations, and its methods are their
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.net import supervision
 from actcd.net.grpcio.internals import (
-    BUFFER_HINT,
     receive_close,
     receive_message,
     send_headers,
     send_message,
     send_status,
 )
+from actcd.net.http2.grpc_framing import MESSAGE_PREFIX
 from actcd.net.http2.grpc_unary import DEADLINE, NO_MESSAGE
 from actcd.net.http2.lifecycle import CANCELED
 from actcd.net.http2.writer import COUNTED_BYTES_MAX
@@ -30,6 +30,9 @@ if TYPE_CHECKING:
     from actcd.net.grpcio.relayed_stream import RelayedStream
     from actcd.net.rpc import Routes, StreamMethod, UnaryMethod
 
+WRITES_A_TURN: Final = 32
+"""Further streams wait, and collect messages meanwhile.  In grpcio's queue, they would delay all new calls."""
+
 
 class Shared:
     """What the calls of one listener share."""
@@ -38,6 +41,19 @@ class Shared:
         self.events = events
         self.routes = routes
         self.message_bytes_max = message_bytes_max
+        self._writers: deque[GrpcioStream] = deque()
+
+    def write_soon(self, stream: GrpcioStream) -> None:
+        if not self._writers:
+            self.events.loop.call_soon(self._write_some)
+        self._writers.append(stream)
+
+    def _write_some(self) -> None:
+        for _ in range(min(len(self._writers), WRITES_A_TURN)):
+            stream = self._writers.popleft()
+            supervision.run(stream.crash, stream.write_now)
+        if self._writers:
+            self.events.loop.call_soon(self._write_some)
 
 
 class GrpcioCall:
@@ -164,12 +180,17 @@ class GrpcioUnary(GrpcioCall):
 
 
 class GrpcioStream(GrpcioCall):
-    """A streaming call in flight.  grpcio allows one read and one write at a time."""
+    """A streaming call in flight.  grpcio allows one read and one write at a time.
+
+    A write is expensive, so it takes all waiting messages, each with its prefix, as one *envelope*.  The relay removes
+    the prefix that grpcio gives to the envelope.
+    """
 
     unsent_bytes = 0
     _final = CANCELED
     _is_paused = False
     _is_writing = False
+    _writing_bytes = 0
     _has_headers = False
     _held: BatchOperationEvent | None = None
     """The read that has completed during a pause."""
@@ -177,7 +198,7 @@ class GrpcioStream(GrpcioCall):
     def serve(self, open_handler: StreamMethod) -> None:
         """Open the service's handler, and begin to read."""
         self._handler: StreamHandler = ClosedStreamHandler()
-        self._queue: deque[bytes] = deque()
+        self._queue: list[bytes] = []
         self.tally.started += 1
         self.follow()
         self._start((receive_message(0),), self._received)
@@ -188,6 +209,7 @@ class GrpcioStream(GrpcioCall):
 
     def send(self, message: bytes) -> None:
         if not self.done:
+            self._queue.append(MESSAGE_PREFIX.pack(0, len(message)))
             self._queue.append(message)
             self.tally.sent += 1
             self.tally.sent_bytes += len(message)
@@ -227,20 +249,23 @@ class GrpcioStream(GrpcioCall):
             supervision.run(self.crash, self._handler.on_message, message)
 
     def _write(self) -> None:
-        """Send the oldest message, or else the status, unless a write is running."""
-        if self._is_writing:
-            return
-        queue = self._queue
-        operation = send_message(queue[0], BUFFER_HINT if len(queue) > 1 else 0) if queue else _status(self._final)
+        if not self._is_writing:
+            self._is_writing = True
+            self._shared.write_soon(self)
+
+    def write_now(self) -> None:
+        """Send the waiting messages, or else the status."""
+        queue, self._queue, self._writing_bytes = self._queue, [], self.unsent_bytes
+        operation = send_message(b"".join(queue), 0) if queue else _status(self._final)
         then = self._written if queue else ignore
         self._start((operation,) if self._has_headers else (send_headers(None, 0), operation), then)
-        self._is_writing = self._has_headers = True
+        self._has_headers = True
 
     def _written(self, event: BatchOperationEvent) -> None:
         if self._call is None or not event.success:
             return
         self._is_writing = False
-        self.unsent_bytes -= len(self._queue.popleft())
+        self.unsent_bytes -= self._writing_bytes
         if self._queue or self.done:
             self._write()
         else:
@@ -248,7 +273,7 @@ class GrpcioStream(GrpcioCall):
 
     def _closed(self, _event: BatchOperationEvent) -> None:
         super()._closed(_event)
-        status = self._final if self.done and not self._queue else self._why_left()
+        status = self._final if self.done and not self.unsent_bytes else self._why_left()
         self._end(status)
         self._queue.clear()
         self._held = None

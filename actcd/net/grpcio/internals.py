@@ -101,9 +101,6 @@ class Server(Protocol):
         """Free the server.  Only after the tag of `shutdown` has returned."""
 
 
-BUFFER_HINT: Final[int] = _cygrpc.WriteFlag.buffer_hint
-"""A message with this flag may stay in the connection's buffer until its call sends one without it."""
-
 new_queue: Final[Callable[[], CompletionQueue]] = _cygrpc.CompletionQueue
 new_server: Final[Callable[[list[tuple[str, int]], bool], Server]] = _cygrpc.Server
 """Takes the options, and whether to use xDS."""

@@ -45,9 +45,9 @@ class RelayedStream(Http2Stream):
         """The window for the request, minus the link's initial one."""
         self._timeout_s = timeout_s
         self._input: list[bytes] = []
-        self._prefix = b""
-        self._message_bytes_left = 0
-        """The start of a request's prefix, and the bytes before the next prefix."""
+        self._prefix = self._envelope_prefix = b""
+        self._message_bytes_left = self._envelope_bytes_left = 0
+        """For requests and for envelopes: the start of a prefix, and the bytes before the next prefix."""
         self._owes_end = ended
         self._ungranted_bytes = 0
         if request.unary is None:
@@ -75,7 +75,7 @@ class RelayedStream(Http2Stream):
         """End the call at an unknown flag, for which grpcio would deliver an empty message."""
         data, at = self._prefix + payload if self._prefix else payload, self._message_bytes_left
         while at + 5 <= len(data) and data[at] <= 1:
-            at += 5 + (data[at + 1] << 24 | data[at + 2] << 16 | data[at + 3] << 8 | data[at + 4])
+            at += 5 + _size_at(data, at)
         if at < len(data) and data[at] > 1:
             self.abort(Status(Code.INTERNAL, f"grpc: received unexpected payload format {data[at]}"))
             return False
@@ -114,9 +114,26 @@ class RelayedStream(Http2Stream):
 
     def pass_data(self, payload: bytes) -> None:
         self._ungranted_bytes += len(payload)
-        self.send_data(payload)
+        if self.request.unary is None:
+            self._send_contents(self._envelope_prefix + payload)
+        else:
+            self.send_data(payload)
         if not self.unsent_bytes:
             self.drained()
+
+    def _send_contents(self, data: bytes) -> None:
+        """Send *data* without the prefixes of envelopes (GrpcioStream)."""
+        at = 0
+        while True:
+            if size_bytes := min(self._envelope_bytes_left, len(data) - at):
+                self.send_data(data[at : at + size_bytes])
+                self._envelope_bytes_left -= size_bytes
+                at += size_bytes
+            if at + 5 > len(data):
+                self._envelope_prefix = data[at:]
+                return
+            self._envelope_bytes_left = _size_at(data, at)
+            at += 5
 
     def drained(self) -> None:
         if self.link is not None and self._ungranted_bytes >= RESPONSE_WINDOW_BYTES // 2:
@@ -160,3 +177,8 @@ class RelayedStream(Http2Stream):
         else:
             self.call.follow()
         self.bucket = self.link = self.call = None
+
+
+def _size_at(data: bytes, at: int) -> int:
+    """Return the size in the prefix of a message: a flag, and four bytes."""
+    return data[at + 1] << 24 | data[at + 2] << 16 | data[at + 3] << 8 | data[at + 4]

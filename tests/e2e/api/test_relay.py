@@ -13,10 +13,10 @@ import pytest
 
 from actcd.net.grpcio.admission import Admission
 from actcd.net.grpcio.link import Link
-from actcd.net.grpcio.relayed_stream import RESPONSE_WINDOW_BYTES
+from actcd.net.grpcio.relayed_stream import RESPONSE_WINDOW_BYTES, RelayedStream
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import DATA, END_STREAM, HEADERS, ErrorCode, frame
-from tests.e2e.api.echo_engine import WAIT_S, Engine, eventually, unary_unary
+from tests.e2e.api.echo_engine import WAIT_S, Engine, eventually, stream_stream, unary_unary
 
 pytestmark = pytest.mark.e2e
 
@@ -254,3 +254,18 @@ def test_the_uploads_of_one_connection_share_its_part_of_the_link(engine, caller
         engine.loop.call_soon_threadsafe(links(engine)[0].flush)
         eventually(lambda: len(sizes) == 51)
         assert sizes[:3] == [50, 1, 50]
+
+
+@pytest.mark.parametrize("piece_bytes", [1, 3, 7])
+def test_messages_and_envelopes_may_be_split_anywhere(engine, monkeypatch, piece_bytes):
+    def in_pieces(method):
+        return lambda stream, data: all(
+            method(stream, data[at : at + piece_bytes]) is not False for at in range(0, len(data), piece_bytes)
+        )
+
+    for name in ("pass_data", "_check_prefixes"):
+        monkeypatch.setattr(RelayedStream, name, in_pieces(getattr(RelayedStream, name)))
+    messages = [b"\7" * size for size in range(40)]
+    with engine.channel(default_compression_algorithm=2) as channel:
+        assert list(stream_stream(channel, "Bidi")(iter(messages), timeout=WAIT_S)) == messages
+        assert list(stream_stream(channel, "Count")(iter([b"[50, 99]"]), timeout=WAIT_S)) == [bytes(99)] * 50
