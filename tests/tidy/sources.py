@@ -18,7 +18,7 @@ MAY_IMPORT = {
     "config": {"core"},
     "wal": {"core", "files", "proto"},
     "storage": {"core", "files"},
-    "net": set(),
+    "net": {"files"},
     "services": {"core", "net", "proto"},
     "actors": {"core", "files", "net", "proto", "services", "storage", "wal"},
     "proxy": {"actors", "client", "config", "core", "net", "proto", "services"},

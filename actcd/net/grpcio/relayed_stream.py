@@ -36,7 +36,7 @@ class RelayedStream(Http2Stream):
         self.body_bytes_left = request.content_length
         self.deadline_s = relay.last_read_s + timeout_s if timeout_s else None
         self.number = b""
-        """See admission.py."""
+        """The name of this call in grpcio, once it is admitted."""
         self.call: GrpcioCall | None = None
         """Set once grpcio has delivered the call."""
         self.link: Link | None = None
