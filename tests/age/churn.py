@@ -87,4 +87,4 @@ class Churn(ExitStack):
     def _end_oddly(self):
         for call in self._chance.sample(ROUTES, 3):
             call.make(self.target, self._chance.choice(traffic.ENDS))
-        traffic.fail_handshakes(self.target.grpc_port)
+        traffic.fail_handshakes(self.target.port)
