@@ -52,8 +52,7 @@ def test_a_close_waits_for_a_client_that_reads(keeps_reading):
 def test_a_client_that_closes_its_half_gets_the_rest():
     browser = answered(HOLD)
     assert browser.connection.eof_received()
-    for _ in range(10):
-        browser.world.loop.turn()
+    read_pieces(browser, 7)
     assert (browser.received(), browser.transport.sent_eof) == (ok(BODY), True)
 
 
