@@ -64,7 +64,7 @@ class NativeListener:
         self._on_batch_end = on_batch_end
         self._security = security
         self._take_over = take_over
-        self._new_http2: Callable[[ServerState, asyncio.Transport], Http2Connection] = Http2Connection
+        self._new_http2: Callable[[ServerState, asyncio.Transport], Http2Connection] | None = None
         self._servers: list[asyncio.Server] = []
         self._server: ServerState | None = None
         self._life: asyncio.Task[None] | None = None

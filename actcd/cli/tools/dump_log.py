@@ -80,7 +80,7 @@ def records(
         done_bytes += len(data)
 
 
-def add(log: Log, path: Path, record: Record) -> None:
+def add(log: Log, folder: Path, name: SegmentName, record: Record) -> None:
     """Add one record to *log*.  Raises WalCorrupt."""
     try:
         match record.kind:
@@ -97,6 +97,7 @@ def add(log: Log, path: Path, record: Record) -> None:
             case 5:
                 log.snapshots.append(decode_snapshot_record(record.data))
     except ValueError as error:
+        path = folder / str(name)
         raise WalCorrupt(str(path), record.offset, expected="data of its type", found=str(error)) from error
 
 
@@ -120,7 +121,7 @@ def _dump(given: Invocation) -> None:
                 if given[_RAW]:
                     put_line(_raw_line(name, record, values=given[_VALUES]))
                 else:
-                    add(log, folder / str(name), record)
+                    add(log, folder, name, record)
         except WalCorrupt as error:
             failure = error  # the records before the damage are shown
     if not given[_RAW]:

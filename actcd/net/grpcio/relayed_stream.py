@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.net.http2 import frames
-from actcd.net.http2.grpc_framing import trailers_frame
+from actcd.net.http2.grpc_framing import MESSAGE_PREFIX, trailers_frame
 from actcd.net.http2.grpc_unary import DEADLINE
 from actcd.net.http2.stream import Http2Stream
 from actcd.net.rpc import Code, Status
@@ -75,7 +75,7 @@ class RelayedStream(Http2Stream):
         """End the call at an unknown flag, for which grpcio would deliver an empty message."""
         data, at = self._prefix + payload if self._prefix else payload, self._message_bytes_left
         while at + 5 <= len(data) and data[at] <= 1:
-            at += 5 + _size_at(data, at)
+            at += 5 + MESSAGE_PREFIX.unpack_from(data, at)[1]
         if at < len(data) and data[at] > 1:
             self.abort(Status(Code.INTERNAL, f"grpc: received unexpected payload format {data[at]}"))
             return False
@@ -132,7 +132,7 @@ class RelayedStream(Http2Stream):
             if at + 5 > len(data):
                 self._envelope_prefix = data[at:]
                 return
-            self._envelope_bytes_left = _size_at(data, at)
+            self._envelope_bytes_left = MESSAGE_PREFIX.unpack_from(data, at)[1]
             at += 5
 
     def drained(self) -> None:
@@ -177,8 +177,3 @@ class RelayedStream(Http2Stream):
         else:
             self.call.follow()
         self.bucket = self.link = self.call = None
-
-
-def _size_at(data: bytes, at: int) -> int:
-    """Return the size in the prefix of a message: a flag, and four bytes."""
-    return data[at + 1] << 24 | data[at + 2] << 16 | data[at + 3] << 8 | data[at + 4]
