@@ -159,7 +159,7 @@ class NativeListener:
 
 
 async def _abort_when_cancelled(server: ServerState) -> None:
-    """Also a loop that ends cancels this, so a node that has crashed inside a program leaves no client waiting."""
+    """Abort all connections when this task is cancelled: by `close`, or by the loop of a node that has crashed."""
     with contextlib.suppress(asyncio.CancelledError):
         await asyncio.Event().wait()
     for connection in list(server.connections):

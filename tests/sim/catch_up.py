@@ -115,7 +115,8 @@ class CatchUp(Run):
             for writer in (*writers, replace(WRITER, begins_s=3 * BURSTS_COUNT * burst_s)):
                 self._clients.append(Client(self, len(self._clients), writer))
                 self._clients[-1].ends_s += self.now_s
-        self.cluster.schedule.spent_s += self._story.install_s  # last, because it delays what is scheduled later
+        # The bursts are scheduled first, because the time of the installation would delay their start.
+        self.cluster.schedule.spent_s += self._story.install_s
 
     def _pass(self, length_s):
         self.cluster.schedule.run_until(self.cluster.schedule.now_s + length_s)

@@ -36,7 +36,7 @@ class Admission:
         self._is_closed = False
         self._address = address
         self._links: list[Link] = []
-        """The last one takes new calls."""
+        """The open links, oldest first.  New calls use the last one."""
 
     def add(self, relay: Relay) -> None:
         """Note that *relay* has waiting calls.  Call `admit` at the end of the turn."""

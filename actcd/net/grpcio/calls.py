@@ -31,11 +31,11 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Routes, StreamMethod, UnaryMethod
 
 WRITES_A_TURN: Final = 32
-"""Further streams wait, and collect messages meanwhile.  In grpcio's queue, they would delay all new calls."""
+"""Streams that write in one turn.  The others collect messages meanwhile; more writes would delay new calls."""
 
 
-class Shared:
-    """What the calls of one listener share."""
+class ListenerState:
+    """The completion queue, routes and size limit of one listener, and its streams that wait to write."""
 
     def __init__(self, events: Completions, routes: Routes, message_bytes_max: int) -> None:
         self.events = events
@@ -59,7 +59,7 @@ class Shared:
 class GrpcioCall:
     """Caller, metadata, deadline and end of a call: the common part of unary and streaming calls."""
 
-    def __init__(self, call: Call, stream: RelayedStream, shared: Shared) -> None:
+    def __init__(self, call: Call, stream: RelayedStream, shared: ListenerState) -> None:
         self.method, self.metadata, self.tally = stream.request.path, stream.request.metadata(), stream.request.tally
         self.peer, self.common_name = stream.relay.caller
         self.deadline_s = stream.deadline_s

@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.net.grpcio.admission import Admission
-from actcd.net.grpcio.calls import GrpcioStream, GrpcioUnary, Shared, ignore
+from actcd.net.grpcio.calls import GrpcioStream, GrpcioUnary, ListenerState, ignore
 from actcd.net.grpcio.completions import Completions
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ class GrpcioServer:
         self._port = port
         self._on_batch_end = on_batch_end
         self._events = Completions(port, fatal, self.end_batch)
-        self._shared = Shared(self._events, routes, limits.receive_message_bytes_max)
+        self._shared = ListenerState(self._events, routes, limits.receive_message_bytes_max)
         self._is_accepting = False
         self._closing = asyncio.Event()
         self._life: asyncio.Task[None] | None = None
@@ -63,8 +63,8 @@ class GrpcioServer:
     def _accepted(self, event: RequestCallEvent) -> None:
         self._request_call()
         stream = self.admission.accept(event.call_details.host) if event.success else None
-        if stream is not None:
-            self._serve(event.call, stream)  # otherwise grpcio frees the call with its last reference
+        if stream is not None:  # grpcio frees an unserved call when its last reference is gone
+            self._serve(event.call, stream)
 
     def end_batch(self) -> None:
         self.admission.admit()

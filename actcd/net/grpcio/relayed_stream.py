@@ -72,7 +72,7 @@ class RelayedStream(Http2Stream):
                 self.link.enqueue(self)
 
     def _check_prefixes(self, payload: bytes) -> bool:
-        """End the call at an unknown flag, for which grpcio would deliver an empty message."""
+        """Abort the call and return False if a message has an unknown flag.  grpcio would deliver it as empty."""
         data, at = self._prefix + payload if self._prefix else payload, self._message_bytes_left
         while at + 5 <= len(data) and data[at] <= 1:
             at += 5 + MESSAGE_PREFIX.unpack_from(data, at)[1]

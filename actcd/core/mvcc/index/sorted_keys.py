@@ -143,7 +143,8 @@ class SortedKeys:
     def first_rows(self, start: bytes, count: int, *, caches: bool = False) -> tuple[list[bytes], bytes]:
         """Return the rows of the first *count* keys from *start* on, and the start for the next call.
 
-        With *caches*, a repeated call returns the same objects, which need not be hashed again.
+        With *caches*, a repeated call returns the same objects, which need not be hashed again.  Only blocks of which
+        more than half is requested are cached, so that a short page does not unpack a whole block.
         """
         found: list[bytes] = []
         for block_list, at, first, end in self._spans(start, count):
