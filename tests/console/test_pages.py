@@ -484,7 +484,7 @@ def test_a_cluster_as_in_the_readme(browser: Any, tmp_path: Path) -> None:
 
 def test_the_boxes_of_actors_are_explained(open_page: Callable[[str], Any]) -> None:
     page = open_page("actors")
-    expect(page.get_by_role("button", name="Serve 2")).to_be_visible()
+    expect(page.get_by_role("button", name=re.compile(r"^Serve 2 "))).to_be_visible()
     expect(page.get_by_text("queued in its mailbox")).to_contain_text("Serve 2")
 
 

@@ -188,6 +188,18 @@ def test_a_broken_link_fails_its_calls_and_is_replaced(engine, caller):
     eventually(lambda: engine.service.held[0].done)
 
 
+def test_a_call_fails_if_the_link_cannot_connect_or_send_and_later_calls_succeed(engine, caller, monkeypatch):
+    ours, theirs = socket.socketpair()
+    ours.shutdown(socket.SHUT_WR)
+    with theirs:
+        for connect in (lambda _: ours, lambda _: socket.socket(fileno=1 << 30)):
+            with monkeypatch.context() as patch:
+                patch.setattr("actcd.net.grpcio.address.PrivateAddress.connect", connect)
+                assert caller.wait(HEADERS, caller.call())["grpc-status"] == "14"
+    assert caller.wait(DATA, caller.call())
+    eventually(lambda: is_idle(engine))
+
+
 def test_streams_that_are_not_read_do_not_hold_up_other_clients(engine, caller):
     for _ in range(20):
         caller.call("Count", b"[1000, 100000]")
