@@ -12,6 +12,8 @@ from contextlib import suppress
 from ssl import SSLError
 from typing import Any
 
+from actcd.net.selector import Selector
+
 
 def drop_tracebacks(error: BaseException | None) -> None:
     """Remove the tracebacks of an expected *error* and its causes.  Their frames often refer to the error."""
@@ -66,6 +68,9 @@ class TlsProtocol(sslproto.SSLProtocol):
 
 class EventLoop(asyncio.SelectorEventLoop):
     """The loop of members and of the gRPC proxy."""
+
+    def __init__(self) -> None:
+        super().__init__(Selector())
 
     def _make_socket_transport(self, *arguments: Any, **options: Any) -> Any:
         return _Transport(self, *arguments, **options)
