@@ -143,7 +143,9 @@ ADMIN: Final[Sequence[Step]] = (
     "alarm disarm",
     "move-leader 1234",
     "member remove 1234",
+    "put a 3",  # etcd 3.5.1 can drop a change of members that directly follows another
     "member promote 1234",
+    "put a 4",
     "member update 1234 --peer-urls=http://127.0.0.1:1",
     "member add other --peer-urls=nonsense",
 )
