@@ -37,6 +37,14 @@ class Mistaken(Base):
     def hidden_page(self, _request):
         return "hidden"
 
+    @page("/items/{name}")
+    @page("/items/<int:number>/parts")
+    @page("/items/:name")
+    @page("/items/*")
+    @page("/items:search")
+    def item(self, _request):
+        return "item"
+
     @page("/pair")
     def pair(self, _request):
         return "missing", 404
@@ -57,4 +65,4 @@ def test_each_mistake_is_logged_once():
         assert node.client.put("/flags/a", "on")
         assert [ask(node, path)[0] for path in ("/pair", "/pair", "/right", "/data")] == [200, 200, 404, 200]
         handlers = re.findall(r"handler=(\w+)", "\n".join(logged(node, "extension-mistake")))
-    assert sorted(handlers) == ["hidden_guard", "hidden_page", "pair", "pattern"]
+    assert sorted(handlers) == ["hidden_guard", "hidden_page", *["item"] * 4, "pair", "pattern"]
