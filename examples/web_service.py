@@ -6,6 +6,7 @@ Start a member (make run) and, with another port for each instance:
     actcd put /flags/greeting '"hello"'
 
 With --preload, gunicorn's main process holds the registration and runs the job.  Each worker has its own flags.
+The service starts and stays ready while the store is down.  It then has the flags that it saw last, or their defaults.
 """
 
 import atexit
@@ -14,15 +15,18 @@ import logging
 import os
 import threading
 import time
+from contextlib import suppress
 
 from actcd import Client
 from actcd.client import Put
 
+DEFAULTS = {"greeting": "welcome"}
+
 address = os.environ["ADDRESS"]
 client = Client()  # finds the members by $ETCD_ENDPOINTS, or one on this machine
 atexit.register(client.close)
-flags = client.cache(prefix="/flags/")
-client.register(f"/services/web/{address}", f"http://{address}")
+flags = client.cache(prefix="/flags/", wait=False)
+client.register(f"/services/web/{address}", f"http://{address}", wait=False)
 election = client.election("/jobs/report")
 
 
@@ -46,10 +50,17 @@ def stand_for_election():
 threading.Thread(target=stand_for_election, daemon=True).start()
 
 
+def read_flags():
+    """Return all flags.  One that is not JSON keeps its default, so that a typing error fails no request."""
+    values = dict(DEFAULTS)
+    for key, item in flags.items():
+        with suppress(ValueError):
+            values[key.removeprefix("/flags/")] = item.json()
+    return values
+
+
 def app(environ, start_response):
-    if environ["PATH_INFO"] == "/ready":
-        status, body = ("200 OK", "ready") if flags.is_current else ("503 Service Unavailable", "stale flags")
-    else:
-        status, body = "200 OK", {key.removeprefix("/flags/"): item.json() for key, item in flags.items()}
-    start_response(status, [("Content-Type", "application/json"), ("X-Worker", str(os.getpid()))])
+    # The probe succeeds with stale flags, too.  Otherwise an outage of the store would take all instances out.
+    body = {"flags_are_current": flags.is_current} if environ["PATH_INFO"] == "/ready" else read_flags()
+    start_response("200 OK", [("Content-Type", "application/json"), ("X-Worker", str(os.getpid()))])
     return [json.dumps(body).encode()]

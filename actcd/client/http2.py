@@ -87,6 +87,8 @@ class Connection:
         """Whether new calls may begin."""
         self.closed = ""
         """Why the connection is closed; empty while it is not."""
+        self.has_given_up = False
+        """Whether a call was cancelled or lost.  Its request may still be on the way."""
         self.output: list[bytes] = []
         """Frames to be sent."""
         self._rest = b""
@@ -151,6 +153,7 @@ class Connection:
         """End *call* in any state; its outcome is CANCELLED unless it has one."""
         if call.outcome is None:
             if call.id:
+                self.has_given_up = True
                 self.output.append(_RESET.pack(4 << 8 | RST_STREAM, 0, call.id, CANCEL))
             self._end(call, CANCELLED)
 
@@ -169,6 +172,7 @@ class Connection:
     def close(self, reason: str) -> None:
         """End all calls, as lost: the connection is closed."""
         self.closed = self.closed or reason
+        self.has_given_up |= bool(self.calls)
         self._refuse_waiting(self.closed)
         for call in list(self.calls.values()):
             self._end(call, Outcome(UNAVAILABLE, self.closed, lost=True))

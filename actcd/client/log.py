@@ -29,6 +29,13 @@ def warn_once(text: str) -> None:
     logger().warning("%s", text)
 
 
+def warn_of_slash(verb: str, key: bytes, end: bytes = b"") -> None:
+    """Warn of a single key that looks like a prefix.  The limit is for programs that really have many such keys."""
+    if not end and key.endswith(b"/") and warn_once.cache_info().currsize < 100:
+        name = key.decode(errors="backslashreplace")
+        warn_once(f"{verb}({name!r}) concerns only this one key; for the keys below it, use prefix={name!r}")
+
+
 class AwaitReminder:
     """Warns if its owner is dropped before it has started, as Python does for a coroutine."""
 

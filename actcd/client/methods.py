@@ -23,12 +23,13 @@ class Method(NamedTuple):
     """Whether a member that knows no leader should refuse it at once."""
     has_request_stream: bool = False
     """Whether further requests may follow the first one."""
+    may_write: bool = True
 
 
-_REPEATABLE: Final = frozenset(
+_READS: Final = frozenset(
     (
         *("Range", "RangeStream", "Watch", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList"),
-        *("Status", "Hash", "HashKV", "Snapshot", "Alarm"),
+        *("Status", "Hash", "HashKV", "Snapshot"),
         *("AuthStatus", "Authenticate", "UserGet", "UserList", "RoleGet", "RoleList"),
     )
 )
@@ -40,9 +41,10 @@ METHODS: Final = {
         f"/{service.full_name}/{each.name}",
         each.name,
         getattr(rpc, each.output_type.name),
-        each.name in _REPEATABLE,
+        each.name in _READS or each.name == "Alarm",
         each.name not in _LOCAL,
         each.name in {"Watch", "LeaseKeepAlive"},
+        each.name not in _READS,
     )
     for service in rpc.DESCRIPTOR.services_by_name.values()
     for each in service.methods

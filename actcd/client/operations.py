@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, SupportsIndex
 
 from actcd.client.conditions import Condition, Key, compare_of
 from actcd.client.items import Item, Text, Value, encode, interval, item_of
+from actcd.client.log import warn_of_slash
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -206,7 +207,15 @@ def result_of(txn: Txn, response: rpc.TxnResponse, revision: int = 0) -> TxnResu
     """Convert the *response* to *txn* to its result.  A nested one has the *revision* of the outer one."""
     done, revision = txn.then if response.succeeded else txn.otherwise, revision or response.header.revision
     results = [_result(operation, answer, revision) for operation, answer in zip(done, response.responses, strict=True)]
+    for compare in map(compare_of, txn.when):
+        # The response does not show whether a compared key exists.  One that the transaction puts is meant as a key.
+        if compare.key.endswith(b"/") and not _puts(txn, compare.key):
+            warn_of_slash("Key", compare.key, compare.range_end)
     return TxnResult(response.succeeded, revision, results)
+
+
+def _puts(txn: Txn, key: bytes) -> bool:
+    return any(isinstance(each, Put) and encode(each.key) == key for each in (*txn.then, *txn.otherwise))
 
 
 def previous_of(answer: rpc.PutResponse) -> Item | None:
@@ -215,6 +224,10 @@ def previous_of(answer: rpc.PutResponse) -> Item | None:
 
 
 def _result(operation: Operation, answer: rpc.ResponseOp, revision: int) -> object:
+    if isinstance(operation, Get | Delete) and not (
+        answer.response_range.count or answer.response_delete_range.deleted
+    ):
+        warn_of_slash(type(operation).__name__, *interval(operation.key, operation.prefix, operation.end))
     match operation:
         case Get(prefix=None, end=None):
             kvs = answer.response_range.kvs

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
+from actcd.client import fixture_guard
 from actcd.client.durations import seconds_of
 from actcd.client.endpoints import Endpoint, read_endpoints
 from actcd.client.headers import checked_fields
@@ -70,6 +71,10 @@ class Settings(NamedTuple):
     srv_name: str = ""
     sync_interval_s: float = 0.0
     proxies: Proxies = DIRECT
+    has_ambient_endpoints: bool = False
+    """Whether the endpoints are the default or the environment's, from a time without a fixture."""
+    unread_variables: tuple[str, ...] = ()
+    """etcdctl's variables that name TLS files which this client lacks."""
 
     def __repr__(self) -> str:
         """Omit passwords, keys, tokens and headers."""
@@ -137,6 +142,7 @@ def read_settings(
         limits = limits._replace(ping_after_s=after_s, ping_interval_s=max(after_s, limits.ping_interval_s))
     if keepalive_timeout_s is not None:
         limits = limits._replace(ping_timeout_s=_seconds("keepalive_timeout", keepalive_timeout_s))
+    files = {"ETCDCTL_CACERT": ca, "ETCDCTL_CERT": cert, "ETCDCTL_KEY": key}
     settings = Settings(
         endpoints=found,
         user=user or "",
@@ -157,6 +163,8 @@ def read_settings(
         srv_domain=srv_domain,
         srv_name=srv_name.strip(),
         sync_interval_s=_seconds("sync_interval", sync_interval_s) if sync_interval_s else 0.0,
+        has_ambient_endpoints=endpoints is None and not fixture_guard.ports,
+        unread_variables=tuple(name for name, given in files.items() if given is None and os.environ.get(name)),
     )
     if any(endpoint.tls for endpoint in found) or (srv_domain and wants_tls):
         settings.context(Endpoint("", 0, tls=True))  # raises ValueError for unreadable files

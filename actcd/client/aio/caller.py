@@ -2,6 +2,7 @@
 
 Reads are repeated at the next endpoint; a write is never sent twice.  After a failure the connection is retired, even
 if there is only one endpoint: a load balancer behind it may send the next connection to another member.
+Only in a long outage does it stay for a while (leaderless.py).
 """
 
 from __future__ import annotations
@@ -10,8 +11,10 @@ import sys
 import warnings
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.client import fixture_guard
 from actcd.client.aio.line import LOST, Exchange, Line, Login
 from actcd.client.drivers.aio import Cancelled, Channel, Lock, Shield, Signal, now, run_blocking
+from actcd.client.drivers.system import jitter
 from actcd.client.durations import seconds_of
 from actcd.client.endpoints import Candidates, Endpoint
 from actcd.client.errors import (
@@ -28,6 +31,7 @@ from actcd.client.errors import (
 )
 from actcd.client.forks import note_fork
 from actcd.client.items import name_of
+from actcd.client.leaderless import NO_LEADER, Leaderless
 from actcd.client.log import report
 from actcd.client.outcome import DEADLINE_EXCEEDED, MismatchError, Outcome, WireError
 
@@ -69,6 +73,7 @@ class Caller:
         self.on_other_cluster: Callable[[], None] | None = None
         """Called when a response has another cluster id than the one before, as after a restore."""
         self._cluster_id = 0
+        self._leaderless = Leaderless()
         self._timeouts_count = 0
         """Consecutive attempts to connect that have timed out."""
         self._channels: list[Channel] = []
@@ -109,6 +114,8 @@ class Caller:
         self, method: Method, request: Message, key: bytes = b"", end: bytes = b"", timeout_s: Duration | None = None
     ) -> Any:
         """Return the answer to *request*, which is about the keys from *key* to *end*; raises EtcdError."""
+        if fixture_guard.ports and method.may_write and self.settings.has_ambient_endpoints:
+            fixture_guard.check_write(self.settings.endpoints, request)
         deadline_s = self.deadline(timeout_s)
         payload = request.SerializeToString()
         failures_count = 0
@@ -164,17 +171,22 @@ class Caller:
     ) -> None:
         """Prepare the next attempt after *outcome*; raises EtcdError if there should be none."""
         step = what_next(outcome, repeatable=repeatable, has_user=self.settings.logs_in, has_token=bool(line.token))
+        rounds_count = (failures_count - 1) // len(self.candidates.all)
         # Also if this call fails: the next one must not meet the same token or the same member.
         if step is Next.LOG_IN:
             if self.login.token == line.token:
                 self.login.token = None
+        elif self._stays_after(outcome.message):
+            step, rounds_count = Next.PAUSE, failures_count - 1
         elif step is Next.ASK_ANOTHER or is_interrupted(outcome):
             self.avoid(line, f"{about}: {outcome.message}", is_silent=outcome.code == DEADLINE_EXCEEDED)
-        rounds_count = (failures_count - 1) // len(self.candidates.all)
         if step is Next.PAUSE or (rounds_count and step is not Next.FAIL):
             await self.pause(pause_after(rounds_count), deadline_s)
         if step is Next.FAIL or now() >= deadline_s:
             raise error_of(outcome, f"{about} at {line.channel.endpoint}", repeatable=repeatable)
+
+    def _stays_after(self, error_text: str) -> bool:
+        return error_text == NO_LEADER and self._leaderless.stays(now(), jitter())
 
     def avoid(self, line: Line, reason: str, *, is_silent: bool = False) -> None:
         """Retire the connection of *line*, and send the next call to the next endpoint.
@@ -191,8 +203,8 @@ class Caller:
             report(f"leaving the connection to {line.channel.endpoint}: {reason}", is_failure=True)
 
     async def pause(self, pause_s: float, deadline_s: float) -> None:
-        """Wait, but not beyond the deadline; raises Closed as soon as the client is closed."""
-        if await self.closing.wait(0, max(min(pause_s, deadline_s - now()), 0.0)):
+        """Wait up to *pause_s*, but not beyond the deadline; raises Closed as soon as the client is closed."""
+        if await self.closing.wait(0, max(min(jitter() * pause_s, deadline_s - now()), 0.0)):
             raise Closed("the client is closed")
 
     async def close(self) -> None:
@@ -215,6 +227,8 @@ class Caller:
             pause_s = pause_after(rounds_count)
             if not may_pass or now() + pause_s >= deadline_s:
                 tried = "; ".join(f"{endpoint}: {reason}" for endpoint, reason in reasons.items())
+                if (unread := self.settings.unread_variables) and ("TLS" in tried or "certificate" in tried):
+                    tried += f"; the Python client does not read {', '.join(unread)}: pass ca=, cert= and key="
                 unavailable = Unavailable(f"{about}: no endpoint can be reached: {tried}")
                 unavailable.may_pass, unavailable.reasons = may_pass, reasons
                 raise unavailable
@@ -275,6 +289,10 @@ class Caller:
             try:
                 line = await self._line_to(endpoint, share_s, deadline_s)
             except (WireError, OSError, ValueError) as error:
+                if self._stays_after(str(error)):  # a refused login
+                    reasons[str(endpoint)] = str(error)
+                    return None, True
+                self._retire()
                 self.candidates.skip(endpoint)
                 self._timeouts_count = self._timeouts_count + 1 if isinstance(error, TimeoutError) else 0
                 if str(endpoint) not in reasons:
@@ -297,24 +315,25 @@ class Caller:
         line = self._present
         if line is None or line.channel.endpoint != endpoint or not line.channel.is_usable:
             line = self._present = Line(await self._connect_to(endpoint, connect_s), self.settings, None)
-        try:
-            token = await self.login.current(line, deadline_s)
-        except WireError:
-            self._present = None
-            line.channel.retire()
-            raise
+        token = await self.login.current(line, deadline_s)
         line = self._present = Line(line.channel, self.settings, token)
         return line
 
-    async def _connect_to(self, endpoint: Endpoint, connect_s: float) -> Channel:
+    def _retire(self) -> None:
         self._present = None
         for old in list(self._channels):
             old.retire()
         self._channels = [old for old in self._channels if not old.is_closed]
+
+    async def _connect_to(self, endpoint: Endpoint, connect_s: float) -> Channel:
+        self._retire()
         factor = min(1 + self._timeouts_count // len(self.candidates.all), CONNECT_FACTOR_MAX)
         timeout_s = max(min(factor * self.settings.connect_timeout_s, connect_s), CONNECT_S_MIN)
-        context = self.settings.context(endpoint)
-        channel = await Channel.connect(endpoint, context, self.settings.limits, timeout_s, self.settings.proxies)
+        context, began_s = self.settings.context(endpoint), now()
+        try:
+            channel = await Channel.connect(endpoint, context, self.settings.limits, timeout_s, self.settings.proxies)
+        finally:
+            self._leaderless.prolong(now() - began_s)
         self._channels.append(channel)
         self._called_s = now()
         if self.closing.count:

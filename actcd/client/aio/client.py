@@ -221,12 +221,15 @@ class AsyncClient(AsyncKeys):
             raise ValueError("0 is not the id of a lease")
         return opened(self._connections.lease(0, on_lost, lease_id))  # type: ignore[no-any-return]
 
-    def register(self, key: Text, value: Value = b"", *, ttl: Duration = LOCK_TTL_S) -> AsyncRegistration:
+    def register(
+        self, key: Text, value: Value = b"", *, ttl: Duration = LOCK_TTL_S, wait: bool = True
+    ) -> AsyncRegistration:
         """Put a key that exists until the registration is closed, or for *ttl* seconds after this program has died.
 
-        It is put again after its lease was lost, the key was deleted, or the store was restored.
+        It is put again after its lease was lost, the key was deleted, or the store was restored.  With ``wait=False``,
+        the first put is also made in the background, so a program can start during an outage.
         """
-        registration = AsyncRegistration(self._connections, encode(key), encode(value), ttl)
+        registration = AsyncRegistration(self._connections, encode(key), encode(value), ttl, wait=wait)
         return opened(registration)  # type: ignore[no-any-return]
 
     def cache(
@@ -236,13 +239,16 @@ class AsyncClient(AsyncKeys):
         prefix: Text | None = None,
         end: Text | None = None,
         on_change: Callable[[Event | Reload], object] | None = None,
+        wait: bool = True,
     ) -> AsyncCache:
         """Return a mapping in memory of a prefix or a range, kept current until it is closed.
 
-        *on_change* is called after each change.
+        *on_change* is called after each change.  With ``wait=False``, a first load that fails or takes more than two
+        seconds continues in the background, and the cache is empty until then.
         """
         start, stop = _followed("cache", key, prefix, end)
-        return opened(AsyncCache(self._connections, Watched(start, stop), on_change))  # type: ignore[no-any-return]
+        cache = AsyncCache(self._connections, Watched(start, stop), on_change, wait=wait)
+        return opened(cache)  # type: ignore[no-any-return]
 
     def lock(
         self, name: Text, *, ttl: Duration = LOCK_TTL_S, on_lost: OnLost = None, raise_on_lost: bool = False

@@ -14,6 +14,7 @@ from actcd.client.conditions import Key
 from actcd.client.durations import seconds_of
 from actcd.client.errors import Conflict, EtcdError, LeaseNotFound, PermissionDenied
 from actcd.client.items import Item, LeaseInfo, PutResult, decode, encode, interval, item_of, name_of
+from actcd.client.log import warn_of_slash
 from actcd.client.methods import COMPACT, DELETE, GRANT, LOCAL_RANGE, METHODS, PUT, RANGE, TIME_TO_LIVE
 from actcd.client.operations import (
     Delete,
@@ -187,7 +188,10 @@ class AsyncKeys:
         """Return the number of keys."""
         start, stop = interval(key, prefix, end)
         request = rpc.RangeRequest(key=start, range_end=stop, count_only=True)
-        return int((await self._connections.call(RANGE, request, start, stop, timeout)).count)
+        answer = await self._connections.call(RANGE, request, start, stop, timeout)
+        if not answer.count:
+            warn_of_slash("count", start, stop)
+        return int(answer.count)
 
     @overload
     async def delete(
@@ -223,6 +227,8 @@ class AsyncKeys:
         """Delete a key, a prefix or a range; return the number of deleted keys, or with *previous* their items."""
         request = Delete(key, prefix, end, previous).request()
         answer = await self._connections.call(DELETE, request, request.key, request.range_end, timeout)
+        if not answer.deleted:
+            warn_of_slash("delete", request.key, request.range_end)
         return [item_of(kv) for kv in answer.prev_kvs] if previous else int(answer.deleted)
 
     async def txn(

@@ -116,11 +116,12 @@ class Line:
             answer = await channel.receive(call, deadline_s)
             if method.has_request_stream:
                 await Exchange(channel, call).end()
-        except TimeoutError:
+        except BaseException as error:
             await channel.cancel(call)
-            return Outcome(4, "no answer within the time for the call", refused=not call.id)
-        except BaseException:
-            await channel.cancel(call)
+            if method.may_write:
+                channel.reset_if_stalled()
+            if isinstance(error, TimeoutError):
+                return Outcome(4, "no answer within the time for the call", refused=not call.id)
             raise
         self.unanswered_since_s = math.inf
         if answer is None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from actcd.client.drivers.aio import Lock, Startable, opened
 from actcd.client.items import Item, item_of
+from actcd.client.log import warn_of_slash
 from actcd.client.methods import LOCAL_RANGE, RANGE
 from actcd.proto import rpc_pb2 as rpc
 
@@ -35,7 +36,7 @@ class Pages:
     def __init__(self, connections: Connections, request: rpc.RangeRequest, timeout_s: Duration | None = None) -> None:
         self._connections = connections
         self._request = request
-        self._first_key = request.key
+        self.interval = request.key, request.range_end
         self._timeout_s = timeout_s
         self._left_count = request.limit or None
         self._is_sorted = request.sort_order != rpc.RangeRequest.NONE
@@ -47,7 +48,7 @@ class Pages:
         if not self._is_sorted:
             request.limit = min(self._left_count or PAGE_KEYS, PAGE_KEYS)
         method = LOCAL_RANGE if request.serializable else RANGE
-        answer = await self._connections.call(method, request, self._first_key, request.range_end, self._timeout_s)
+        answer = await self._connections.call(method, request, *self.interval, self._timeout_s)
         if request.revision <= 0:
             request.revision = answer.header.revision
         if self._left_count is not None:
@@ -110,6 +111,8 @@ class AsyncRange(Startable):
         async with self._reading:
             if self._pages.has_next and not (self._items or self._is_closed):
                 page = await self._pages.read()
+                if not page.keys_count:
+                    warn_of_slash("range", *self._pages.interval)
                 self._first = self._first or page._replace(items=[])
                 self._items.extend(() if self._is_closed else page.items)
 

@@ -31,12 +31,14 @@ class AsyncRegistration(Startable):
     that started it; a forked child sees it as closed.
     """
 
-    def __init__(self, connections: Connections, key: bytes, value: bytes, ttl: Duration) -> None:
+    def __init__(self, connections: Connections, key: bytes, value: bytes, ttl: Duration, *, wait: bool = True) -> None:
         self.key = decode(key)
         self._connections = connections
         self._key = key
         self._value = value
         self._ttl = ttl
+        self._waits = wait
+        self._was_lost = False
         self._lease: AsyncLease | None = None
         """The lease of the last attempt to put the key."""
         self._is_put = self._is_started = self._is_closed = False
@@ -50,13 +52,14 @@ class AsyncRegistration(Startable):
         return self._is_put and self._lease is not None and not self._lease.lost
 
     async def start(self) -> None:
-        """Put the key, and keep it from then on.  Raises EtcdError if the first put fails."""
+        """Put the key, and keep it from then on.  Raises EtcdError if it waits for the first put, and that fails."""
         self._reminder.dismiss()
         self._connections.workers.resume()
         async with self._starting:
             if not (self._is_started or self._is_closed):
                 try:
-                    await self._put()
+                    if self._waits:
+                        await self._put()
                 finally:
                     if not self._is_put and self._lease is not None:
                         await self._lease.close()
@@ -94,7 +97,7 @@ class AsyncRegistration(Startable):
             while not (self._is_closed or self._connections.is_closing):
                 if self._is_put and self._lease is not None:
                     await wait_for_loss(self._connections, self._lease, self._key)
-                    self._is_put = False
+                    self._is_put, self._was_lost = False, True
                     continue
                 try:
                     await self._put()
@@ -103,4 +106,5 @@ class AsyncRegistration(Startable):
                         await retries.pause(error)
                 if self._is_put:
                     retries.reset()
-                    report(f"{name_of(self._key)} was lost, and is registered again", is_failure=True)
+                    if self._was_lost:
+                        report(f"{name_of(self._key)} was lost, and is registered again", is_failure=True)

@@ -12,6 +12,7 @@ from actcd.client.blocking.stream import Stream
 from actcd.client.drivers.blocking import complete, run_blocking
 from actcd.client.errors import EtcdError, InvalidRequest, Unavailable
 from actcd.client.items import decode, interval
+from actcd.client.log import warn_of_slash
 from actcd.client.members import Alarm, Member, Permission, Snapshot, member_of
 from actcd.client.methods import METHODS
 from actcd.proto import auth_pb2
@@ -220,6 +221,7 @@ class Admin:
         if kind not in {"READ", "WRITE", "READWRITE"}:
             raise ValueError(f"access must be 'read', 'write' or 'readwrite', not {access!r}")
         start, stop = interval(key, prefix, end)
+        warn_of_slash("grant_permission", start, stop)
         permission = auth_pb2.Permission(permType=kind, key=start, range_end=stop)
         self._call("RoleGrantPermission", rpc.AuthRoleGrantPermissionRequest(name=role, perm=permission), role)
 
@@ -229,7 +231,11 @@ class Admin:
         """Revoke the permission that was granted for the same key, prefix or range."""
         start, stop = interval(key, prefix, end)
         request = rpc.AuthRoleRevokePermissionRequest(role=role, key=start, range_end=stop)
-        self._call("RoleRevokePermission", request, role)
+        try:
+            self._call("RoleRevokePermission", request, role)
+        except InvalidRequest:
+            warn_of_slash("revoke_permission", start, stop)
+            raise
 
 
 def _urls(given: str | Iterable[str]) -> list[str]:

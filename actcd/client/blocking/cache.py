@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from contextlib import suppress
 from threading import RLock
@@ -13,6 +14,7 @@ from actcd.client.blocking.retries import Retries
 from actcd.client.blocking.watch import Watch
 from actcd.client.drivers.blocking import (
     Background,
+    Cancelled,
     Lock,
     Signal,
     Startable,
@@ -37,7 +39,11 @@ if TYPE_CHECKING:
 CHECK_S: Final = 0.05
 """Seconds that wait_for() waits for an event before it checks the store for changes."""
 RESUME_S: Final = 2.0
-"""Seconds that the first reads after a fork wait for the current keys, before they return those of the parent."""
+"""Seconds that the program waits for a load in the background: after a fork, and with ``wait=False``."""
+HELD_S_MAX: Final = 5.0
+"""Seconds for which callbacks may keep a cache from catching up, before it is no longer current."""
+BACKLOG_CHECK_S: Final = 0.1
+"""Seconds of callbacks after which the cache checks whether it has caught up."""
 
 
 class Cache(Startable, Mapping[str, Item]):
@@ -49,14 +55,20 @@ class Cache(Startable, Mapping[str, Item]):
     """
 
     def __init__(
-        self, connections: Connections, watched: Watched, on_change: Callable[[Event | Reload], object] | None
+        self,
+        connections: Connections,
+        watched: Watched,
+        on_change: Callable[[Event | Reload], object] | None,
+        *,
+        wait: bool = True,
     ) -> None:
         self.revision = 0
-        """All changes up to this revision are in the cache."""
+        """All changes up to this revision are in the cache.  It is 0 before the first load."""
         self.error: EtcdError | None = None
         self._connections = connections
         self._watched = watched
         self._on_change = on_change
+        self._waits = wait
         self._items: dict[str, Item] = {}
         self._applying: list[Event | Reload] = []
         """The changes of a revision that is only partly in `_items`."""
@@ -78,33 +90,46 @@ class Cache(Startable, Mapping[str, Item]):
         """Set when the attempt to load the keys has ended."""
         self._loaded_by_s = 0.0
         """The time until which reads wait for that."""
+        self._held_s = 0.0
+        """The time of finished callbacks since the cache last had no backlog."""
+        self._stale_from_s = math.inf
+        """When the running callbacks bring that time to HELD_S_MAX."""
         if self._applying:
             self._apply(self._applying)
 
     @property
     def is_current(self) -> bool:
-        """Whether the cache follows the store: false from the moment that the client notices a failure."""
-        return self._resume() and (watch := self._watch) is not None and watch.is_connected
+        """Whether the cache follows the store: false once the client notices a failure, or callbacks hold it back."""
+        is_connected = self._resume() and (watch := self._watch) is not None and watch.is_connected
+        return is_connected and self._held_s < HELD_S_MAX and now() < self._stale_from_s
 
     def start(self) -> None:
         """Load all keys, and follow their changes from then on."""
         self._reminder.dismiss()
         with self._starting:
             if not self._is_started:
-                self._load()
+                if self._waits:
+                    self._load()
                 self._background = self._connections.workers.start(self._follow, "etcd cache")
                 self._is_started = True
+                try:
+                    self._loaded.wait(0, RESUME_S)
+                except Cancelled:
+                    self.close()
+                    raise
         if self._resume():
             self._loaded.wait(0, self._loaded_by_s - now())
 
     def close(self) -> None:
         """Stop updating the cache; its contents stay."""
         self._reminder.dismiss()
-        self._is_closed = True
-        if (watch := self._watch) is not None:
+        with self._state:
+            self._is_closed, watch = True, self._watch
+        self._changed.set()
+        if watch is not None:  # a load may last as long as an outage, and its result is dropped
             watch.close()
-        if (background := self._background) is not None and not interrupts_client():
-            background.join()
+            if (background := self._background) is not None and not interrupts_client():
+                background.join()
 
     def wait_for(self, revision: int, timeout: Duration | None = None) -> None:
         """Wait until all changes up to *revision* are in the cache, such as the one that put() returned.
@@ -155,7 +180,7 @@ class Cache(Startable, Mapping[str, Item]):
 
     def _check(self) -> None:
         """Prepare a read; raises EtcdError if the contents must not be used."""
-        if not self.revision:
+        if not (self.revision or self._is_started):
             raise Closed("the cache is not loaded yet: it has to be awaited or entered first")
         if not self._resume() and self._is_started and not self._has_ended():
             raise Closed("the event loop of the cache has ended: the cache in another one")
@@ -190,7 +215,7 @@ class Cache(Startable, Mapping[str, Item]):
                             for changes in watch.revisions():
                                 retries.reset()
                                 self._apply(changes)
-                                self._announce(changes)
+                                self._announce(changes, watch)
                     break
                 except Exception as error:  # noqa: BLE001 - also from the program's hook
                     self._watch = None
@@ -207,16 +232,26 @@ class Cache(Startable, Mapping[str, Item]):
         watch.load()
         first = watch.next()
         assert first is not None, "load() has added it"
-        self._apply([first])
-        self._watch = watch
+        with self._state:
+            if self._is_closed and self._is_started:
+                return watch
+            self._apply([first])
+            self._watch = watch
         self._loaded.set()
-        self._announce([first])
+        self._announce([first], watch)
         return watch
 
-    def _announce(self, changes: list[Event | Reload]) -> None:
+    def _announce(self, changes: list[Event | Reload], watch: Watch[Event | Reload]) -> None:
         self._changed.set()
+        if self._on_change is None:
+            return
+        held_from_s = now() - self._held_s
+        self._stale_from_s = held_from_s + HELD_S_MAX
         for change in changes:
             notify(self._on_change, change)
+        self._held_s, self._stale_from_s = now() - held_from_s, math.inf
+        if self._held_s > BACKLOG_CHECK_S and not watch._has_backlog():  # noqa: SLF001 - not for programs
+            self._held_s = 0.0
 
     def _apply(self, changes: list[Event | Reload]) -> None:
         """Apply the changes of one revision."""

@@ -117,11 +117,12 @@ class Line:
             answer = channel.receive(call, deadline_s)
             if method.has_request_stream:
                 Exchange(channel, call).end()
-        except TimeoutError:
+        except BaseException as error:
             channel.cancel(call)
-            return Outcome(4, "no answer within the time for the call", refused=not call.id)
-        except BaseException:
-            channel.cancel(call)
+            if method.may_write:
+                channel.reset_if_stalled()
+            if isinstance(error, TimeoutError):
+                return Outcome(4, "no answer within the time for the call", refused=not call.id)
             raise
         self.unanswered_since_s = math.inf
         if answer is None:

@@ -32,12 +32,14 @@ class Registration(Startable):
     that started it; a forked child sees it as closed.
     """
 
-    def __init__(self, connections: Connections, key: bytes, value: bytes, ttl: Duration) -> None:
+    def __init__(self, connections: Connections, key: bytes, value: bytes, ttl: Duration, *, wait: bool = True) -> None:
         self.key = decode(key)
         self._connections = connections
         self._key = key
         self._value = value
         self._ttl = ttl
+        self._waits = wait
+        self._was_lost = False
         self._lease: Lease | None = None
         """The lease of the last attempt to put the key."""
         self._is_put = self._is_started = self._is_closed = False
@@ -51,13 +53,14 @@ class Registration(Startable):
         return self._is_put and self._lease is not None and not self._lease.lost
 
     def start(self) -> None:
-        """Put the key, and keep it from then on.  Raises EtcdError if the first put fails."""
+        """Put the key, and keep it from then on.  Raises EtcdError if it waits for the first put, and that fails."""
         self._reminder.dismiss()
         self._connections.workers.resume()
         with self._starting:
             if not (self._is_started or self._is_closed):
                 try:
-                    self._put()
+                    if self._waits:
+                        self._put()
                 finally:
                     if not self._is_put and self._lease is not None:
                         self._lease.close()
@@ -95,7 +98,7 @@ class Registration(Startable):
             while not (self._is_closed or self._connections.is_closing):
                 if self._is_put and self._lease is not None:
                     wait_for_loss(self._connections, self._lease, self._key)
-                    self._is_put = False
+                    self._is_put, self._was_lost = False, True
                     continue
                 try:
                     self._put()
@@ -104,4 +107,5 @@ class Registration(Startable):
                         retries.pause(error)
                 if self._is_put:
                     retries.reset()
-                    report(f"{name_of(self._key)} was lost, and is registered again", is_failure=True)
+                    if self._was_lost:
+                        report(f"{name_of(self._key)} was lost, and is registered again", is_failure=True)

@@ -176,6 +176,12 @@ class Watch(Startable, Generic[E]):
                 together.append(self._events.popleft())
             yield together
 
+    def _has_backlog(self) -> bool:
+        """Whether an event has arrived that was not returned yet."""
+        if self._subscription is not None and (event := self.next(0)) is not None:
+            self._events.appendleft(event)
+        return bool(self._events)
+
     def _receive_exclusively(self, deadline_s: float | None) -> None:
         """Receive, unless another thread has done so meanwhile; raises TimeoutError."""
         try:  # includes acquire(), because a KeyboardInterrupt can be raised as soon as it returns

@@ -6,12 +6,13 @@ import asyncio
 import socket
 from typing import TYPE_CHECKING, Any, Final, Self
 
-from actcd.client.drivers.system import READ_BYTES, READS_MAX, now, unix_family
+from actcd.client.drivers.system import READ_BYTES, READS_MAX, STALLED, now, unix_family
 from actcd.client.forks import note_fork
 from actcd.client.outcome import MismatchError, WireError
 from actcd.client.wire import Wire
 from actcd.net.dialing import connect_async
 from actcd.net.http_proxy import DIRECT, Proxies, tunnel_async
+from actcd.net.undelivered import is_stalled, reset_at_close
 
 if TYPE_CHECKING:
     import ssl
@@ -61,6 +62,7 @@ class Channel:
     def __init__(self, endpoint: Endpoint, plug: socket.socket, wire: Wire) -> None:
         self.endpoint = endpoint
         self._socket = plug
+        reset_at_close(plug)  # from the start, in case the process is killed
         self._wire = wire
         self.http2 = wire.http2
         """The state of the connection.  Change it only through apply()."""
@@ -186,6 +188,11 @@ class Channel:
             self._notify()
             self._flush()
 
+    def reset_if_stalled(self) -> None:
+        """End the connection if its packets are being lost, so that a cancelled write does not arrive later."""
+        if is_stalled(self._socket):
+            self._end(STALLED)
+
     def retire(self) -> None:
         """Begin no further calls, and close the connection when its last call has ended."""
         if self._loop.is_closed():
@@ -284,6 +291,7 @@ class Channel:
         if self.http2.closed:
             return
         self.http2.close(reason)
+        reset_at_close(self._socket, resets=self.http2.has_given_up)
         if self._loop.is_closed():
             self._socket.close()
             return

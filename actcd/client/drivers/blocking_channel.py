@@ -20,11 +20,12 @@ from contextlib import suppress
 from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Final
 
-from actcd.client.drivers.system import READ_BYTES, READS_MAX, now, unix_family
+from actcd.client.drivers.system import READ_BYTES, READS_MAX, STALLED, now, unix_family
 from actcd.client.forks import note_fork
 from actcd.client.outcome import WireError
 from actcd.client.wire import Wire
 from actcd.net.http_proxy import DIRECT, Proxies, connect_through
+from actcd.net.undelivered import is_stalled, reset_at_close
 
 if TYPE_CHECKING:
     import ssl
@@ -51,6 +52,7 @@ class Channel:
     def __init__(self, endpoint: Endpoint, plug: socket.socket, wire: Wire) -> None:
         self.endpoint = endpoint
         self._socket = plug
+        reset_at_close(plug)  # from the start, in case the process is killed
         self._wire = wire
         self.http2 = wire.http2
         """The state of the connection.  Change it only through apply()."""
@@ -194,6 +196,11 @@ class Channel:
                     self._wake()
         finally:
             self._users.discard(thread)
+
+    def reset_if_stalled(self) -> None:
+        """End the connection if its packets are being lost, so that a cancelled write does not arrive later."""
+        if is_stalled(self._socket):
+            self.apply(lambda: self._end(STALLED))
 
     def retire(self) -> None:
         """Begin no further calls, and close the connection when its last call has ended."""
@@ -350,6 +357,7 @@ class Channel:
     def _end(self, reason: str) -> None:
         if not self.http2.closed:
             self.http2.close(reason)
+            reset_at_close(self._socket, resets=self.http2.has_given_up)
             self._notify()
             if self._reader is None:
                 self._release()
@@ -382,6 +390,7 @@ class Channel:
         """In the child: the connection stays the parent's."""
         self._lock = threading.Lock()
         self._users, self._reader, self._waiting = set(), None, {}
+        self._release()  # first, because both processes share the socket's options
         self._end("the process has forked")
 
 

@@ -17,6 +17,7 @@ from actcd.net.accepting import accept_connections, cancel_and_wait
 from actcd.net.dialing import connect_async
 from actcd.net.event_loop import drop_tracebacks
 from actcd.net.lingering_close import unmapped
+from actcd.net.undelivered import reset_at_close
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -133,15 +134,24 @@ class TcpProxy:
 
 
 async def pass_on(here: socket.socket, there: socket.socket) -> None:
-    """Forward data in both directions, each until its end; return when both have ended or one has failed."""
+    """Forward data in both directions, each until its end; return when both have ended or one has failed.
+
+    Unless both have ended, the close of *there* discards the requests that it has not delivered.
+    """
+    reset_at_close(there)
     async with asyncio.TaskGroup() as both:
         directions = [both.create_task(_pass_on(here, there)), both.create_task(_pass_on(there, here))]
         for direction in directions:
             direction.add_done_callback(lambda done: _stop_unless(done, directions))
+    reset_at_close(there, resets=any(map(_has_failed, directions)))
+
+
+def _has_failed(direction: asyncio.Task[bool]) -> bool:
+    return direction.cancelled() or direction.exception() is not None or not direction.result()
 
 
 def _stop_unless(done: asyncio.Task[bool], directions: Sequence[asyncio.Task[bool]]) -> None:
-    if done.cancelled() or done.exception() is not None or not done.result():
+    if _has_failed(done):
         for direction in directions:
             direction.cancel()
 

@@ -1,18 +1,23 @@
 """Load balancers in front of members: nginx and HAProxy with their default limits, and a TCP relay with faults."""
 
+import ctypes
 import os
 import select
 import shutil
 import socket
+import struct
 import subprocess
 import threading
 import time
 from collections import deque
 from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
 
 import pytest
 
 from tests.e2e.harness import reserve_port, wait_for
+
+SO_ATTACH_FILTER, SO_DETACH_FILTER, BPF_RET = 26, 27, 6
 
 
 def _nginx(folder, port, targets, idle_s):
@@ -90,6 +95,25 @@ class Relay:
     def silence(self):
         """Forward nothing more on the present connections, and keep them open."""
         self._partners.clear()
+
+    @contextmanager
+    def dropping_packets(self):
+        """The kernel ignores all packets of clients, as in an outage of the network. Needs Linux, but not root."""
+        drop_all = ctypes.create_string_buffer(struct.pack("HBBI", BPF_RET, 0, 0, 0))
+        self._set_option(SO_ATTACH_FILTER, struct.pack("HP", 1, ctypes.addressof(drop_all)))
+        yield
+        self._set_option(SO_DETACH_FILTER, 0)
+
+    def _set_option(self, option, value):
+        for each in (self._listener, *self._partners.copy().keys() - self._fars):
+            with suppress(FileNotFoundError):  # it has no filter
+                each.setsockopt(socket.SOL_SOCKET, option, value)
+
+    def undelivered(self):
+        """The bytes that the kernel still tries to deliver for each client's socket, and whether that is closed."""
+        port = f":{self._listener.getsockname()[1]:04X}"
+        rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
+        return [(int(row[4][:8], 16), row[9] == "0") for row in rows if row[2].endswith(port)]
 
     def cut(self):
         """End the present connections."""

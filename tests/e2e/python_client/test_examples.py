@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import subprocess
 import sys
 import threading
@@ -71,7 +72,7 @@ def test_workers_continue_while_members_are_killed(tmp_path):
 
 
 class Instance:
-    """examples/web_service.py under gunicorn, with two workers that are forks of its main process."""
+    """examples/web_service.py under gunicorn, with two workers."""
 
     def __init__(self, address, process):
         self.address, self.process = address, process
@@ -83,11 +84,11 @@ class Instance:
             return response.getheader("X-Worker"), response.status, response.read()
 
     def wait_for(self, path, status, body):
-        """Wait until both workers give this answer.  None may fail meanwhile."""
+        """Wait until both workers give this answer, and return their ids.  None may fail meanwhile."""
         workers = set()
 
         def both_have_answered():
-            with suppress(ConnectionRefusedError):
+            with suppress(ConnectionError):
                 worker, *answer = self.get(path)
                 assert answer[0] != 500
                 if answer == [status, json.dumps(body).encode()]:
@@ -95,13 +96,14 @@ class Instance:
             return len(workers) == 2
 
         wait_for(both_have_answered, 60, f"{path} is {body}")
+        return workers
 
 
 @contextmanager
-def gunicorn(endpoint, folder):
+def gunicorn(endpoint, folder, options=("--preload",)):
     with closing(reserve_port()) as reservation:
         address = f"127.0.0.1:{reservation.getsockname()[1]}"
-        command = [sys.executable, "-m", "gunicorn", "--preload", "--workers=2", f"--bind={address}"]
+        command = [sys.executable, "-m", "gunicorn", *options, "--workers=2", f"--bind={address}"]
         command += [f"--chdir={ROOT / 'examples'}", "web_service:app"]
         variables = {"ADDRESS": address, "ETCD_ENDPOINTS": endpoint, "PYTHONPATH": str(ROOT / "build" / "green")}
         folders = dict.fromkeys(("HOME", "XDG_RUNTIME_DIR"), str(folder))  # for gunicorn's control socket
@@ -126,20 +128,38 @@ def test_the_web_service_works_under_gunicorn_with_preload(member, make_server, 
 
             wait_for(is_written, 60, f"a report by {by.address}")
 
-        client.put("/flags/color", '"blue"')
+        client.put("/flags/greeting", '"blue"')
         first = stack.enter_context(gunicorn(server.endpoint, tmp_path / "first"))
         wait_for_report(first, 1)
-        first.wait_for("/", 200, {"color": "blue"})
+        first.wait_for("/", 200, {"greeting": "blue"})
         second = stack.enter_context(gunicorn(server.endpoint, tmp_path / "second"))
         wait_for_report(first, 2)
-        client.put("/flags/color", '"green"')
+        client.put("/flags/greeting", '"green"')
         for instance in (first, second):
-            instance.wait_for("/", 200, {"color": "green"})
+            instance.wait_for("/", 200, {"greeting": "green"})
         server.kill()
-        second.wait_for("/ready", 503, "stale flags")
-        second.wait_for("/", 200, {"color": "green"})
+        second.wait_for("/ready", 200, {"flags_are_current": False})
+        second.wait_for("/", 200, {"greeting": "green"})
         server.start()
-        second.wait_for("/ready", 200, "ready")
+        second.wait_for("/ready", 200, {"flags_are_current": True})
         first.process.terminate()
         assert first.process.wait(60) == 0
         wait_for_report(second, 1)
+
+
+@pytest.mark.client
+@pytest.mark.parametrize("options", [(), ("--preload",)])
+def test_the_web_service_starts_and_replaces_a_worker_during_an_outage(options, member, make_server, tmp_path):
+    server = make_server(member.program)
+    with Client(server.endpoint, timeout=40) as client:
+        for name, value in {"greeting": '"hello"', "unquoted": "hello", "binary": b"\xff"}.items():
+            client.put(f"/flags/{name}", value)
+        server.kill()
+        with gunicorn(server.endpoint, tmp_path / "service", options) as service:
+            killed, kept = service.wait_for("/", 200, {"greeting": "welcome"})
+            os.kill(int(killed), signal.SIGKILL)
+            workers = service.wait_for("/ready", 200, {"flags_are_current": False})
+            assert workers & {killed, kept} == {kept}
+            server.start()
+            assert service.wait_for("/", 200, {"greeting": "hello"}) == workers
+            wait_for(lambda: client.count(prefix="/services/web/") and client.get("/report"), 60, "the job runs")

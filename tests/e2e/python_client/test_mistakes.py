@@ -5,10 +5,11 @@ import gc
 import threading
 import warnings
 from contextlib import contextmanager
+from functools import partial
 
 import pytest
 
-from actcd.client import AsyncClient, Client
+from actcd.client import AsyncClient, Client, Delete, Event, Get, InvalidRequest, Key, Put, Txn, Unavailable
 from actcd.client.log import warn_once
 from tests.e2e.harness import wait_for
 
@@ -82,3 +83,56 @@ def test_a_lock_warns_of_a_plain_key_but_not_of_a_holder(client, caplog):
         for _ in range(2):
             assert not client.lock("orders").acquire(timeout=0)
     assert caplog.text.count("orders waits for the key orders/1, which has no lease") == 1
+
+
+def test_a_key_with_a_final_slash_that_matches_nothing_is_warned_of_once(client, caplog):
+    warn_once.cache_clear()
+    for options in ({"key": "folder/"}, {"prefix": "absent/"}, {"key": "absent"}, {"key": "a/"}, {"key": "a/"}):
+        client.create("folder/", "")
+        client.count(**options)
+        list(client.range(**options, min_mod_revision=1 << 60))
+        client.delete(**options)
+        client.update("folder/", lambda _: "")
+        client.txn(then=[Get(**options), Txn(then=[Delete(**options)])])
+    client.txn(when=[Key("a/").is_missing, Key(prefix="absent/").is_missing])
+    client.admin.add_role("slash")
+    with pytest.raises(InvalidRequest):
+        client.admin.revoke_permission("slash", "a/")
+    client.admin.grant_permission("slash", "read", "a/")
+    client.admin.delete_role("slash")
+    assert [text for text in caplog.messages if "prefix=" in text] == [
+        f"{verb}('a/') concerns only this one key; for the keys below it, use prefix='a/'"
+        for verb in ("count", "range", "delete", "Get", "Delete", "Key", "revoke_permission", "grant_permission")
+    ]
+
+
+@pytest.mark.parametrize("pause_s", [60, 0.02], ids=["one that hangs", "many short ones"])
+def test_a_cache_is_not_current_while_callbacks_hold_it_back(pause_s, client, make_client, monkeypatch):
+    for form in ("aio", "blocking"):
+        monkeypatch.setattr(f"actcd.client.{form}.cache.HELD_S_MAX", 0.3)
+    is_over, seen = threading.Event(), []
+
+    def announce(change):
+        if isinstance(change, Event):
+            seen.append(change.revision)
+            is_over.wait(pause_s)
+
+    on_change = announce if make_client.form == "blocking" else partial(asyncio.to_thread, announce)
+    cache, revisions = client.cache(prefix="flags/", on_change=on_change), []
+    try:
+        while cache.is_current:
+            assert len(seen) < 2000
+            revisions += [client.txn(then=[Put(f"flags/{number}") for number in range(5)]).revision] * 5
+    finally:
+        is_over.set()
+    wait_for(lambda: seen == revisions and cache.is_current, 40, "the cache catches up")
+
+
+@pytest.mark.parametrize("scheme", ["https://", ""])
+def test_a_tls_error_names_the_unread_variables_of_etcdctl(scheme, make_client, secured, monkeypatch):
+    monkeypatch.setenv("ETCDCTL_CACERT", str(secured.authority.pem))
+    with pytest.raises(Unavailable, match="does not read ETCDCTL_CACERT: pass ca="):
+        make_client(secured.endpoint.replace("https://", scheme)).get("a")
+    with pytest.raises(Unavailable) as raised:
+        make_client(secured.endpoint, ca=secured.authority.pem).get("a")
+    assert "ETCDCTL" not in str(raised.value)

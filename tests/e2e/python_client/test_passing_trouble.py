@@ -160,6 +160,7 @@ FAULTS = {
     troubles.hung_follower: ("password",),
     troubles.slow_new_connections: ("password",),
     troubles.late_answers: ("password",),
+    troubles.dropped_packets: ("password", "certificate"),
     troubles.failed_handshake: ("certificate",),
     troubles.unreadable_certificate: ("certificate",),
     troubles.expired_token: ("password", "jwt"),
@@ -172,6 +173,7 @@ FAULTS = {
 """Each fault, and the ways of logging in that it is tried with."""
 RELAYED = {
     troubles.late_answers,
+    troubles.dropped_packets,
     troubles.slow_new_connections,
     troubles.expired_token,
     troubles.changed_roles,

@@ -3,6 +3,7 @@
 import os
 import signal
 import subprocess
+import sys
 import time
 from contextlib import ExitStack, closing
 from types import SimpleNamespace
@@ -168,6 +169,15 @@ def late_answers(stage, log):
     stage.relay.delay_s = 2.5
     time.sleep(12)
     stage.relay.delay_s = 0
+
+
+def dropped_packets(stage, log):
+    if sys.platform != "linux":
+        pytest.skip("needs Linux")
+    with stage.relay.dropping_packets():
+        time.sleep(OUTAGE_S)
+        if not stage.commands:  # which include etcdctl
+            assert not any(is_closed and size_bytes > 1 for size_bytes, is_closed in stage.relay.undelivered())
 
 
 def failed_handshake(stage, log):

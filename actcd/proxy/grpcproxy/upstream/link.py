@@ -12,7 +12,7 @@ from actcd.client.outcome import CANCELLED, Outcome, WireError
 from actcd.net.event_loop import drop_tracebacks
 from actcd.net.rpc import Code
 from actcd.proto.rpc_pb2 import StatusResponse
-from actcd.proxy.grpcproxy.methods import STATUS
+from actcd.proxy.grpcproxy.methods import REPEATABLE, STATUS
 from actcd.proxy.grpcproxy.upstream.connections import block_of
 
 if TYPE_CHECKING:
@@ -35,6 +35,8 @@ class Link:
         self.staying: Final[set[Call]] = set()
         """Running watches with a token.  `leave` skips them, because another member would reject an expired token."""
         self._version: str | None = None
+        self._has_abandoned_write = False
+        """Whether a write has failed since the last response.  A stall may show only at the next health check."""
 
     @property
     def is_receiving(self) -> bool:
@@ -80,6 +82,9 @@ class Link:
             return DEADLINE_EXCEEDED
         finally:
             await self.end(call, is_answered=answer is not None)
+            self._has_abandoned_write = answer is None and (self._has_abandoned_write or method not in REPEATABLE)
+            if self._has_abandoned_write:
+                self.channel.reset_if_stalled()
         if answer is not None:
             return answer
         outcome = outcome_of(call)

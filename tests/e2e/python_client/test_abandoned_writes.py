@@ -1,0 +1,89 @@
+"""A write that is given up while packets are lost does not arrive when the network is back."""
+
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+import pytest
+
+from actcd.client import Client, OutcomeUnknown
+from actcd.proto.rpc_pb2 import StatusRequest
+from actcd.testing import Node
+from tests.e2e.commands.background import Backgrounds
+from tests.e2e.grpc_proxies import proxy_of, proxying
+from tests.e2e.harness import actcd, wait_for
+from tests.e2e.python_client.balancers import Relay
+from tests.support.linux import needs_linux
+
+pytestmark = [pytest.mark.e2e, needs_linux]
+
+VALUE = bytes(10_000)
+
+
+@pytest.fixture
+def relay():
+    with Node() as node, closing(Relay(node)) as made:
+        yield made
+
+
+def is_on_its_way(relay):
+    return any(size_bytes >= len(VALUE) for size_bytes, _ in relay.undelivered())
+
+
+def abandon_a_write(client, relay, timeout_s):
+    with pytest.raises(OutcomeUnknown):
+        client.put("late", VALUE, timeout=timeout_s)
+    wait_for(lambda: not is_on_its_way(relay), 20, "the kernel drops the write")
+
+
+def test_a_write_that_times_out_is_dropped(make_client, relay):
+    client = make_client(relay.endpoint, timeout=40, keepalive_time=1000)
+    client.get("late")
+    with relay.dropping_packets():
+        abandon_a_write(client, relay, 0.1)
+    assert client.get("late") is None
+
+
+@pytest.mark.client
+def test_another_call_does_not_keep_it_alive(make_client, relay):
+    client = make_client(relay.endpoint, timeout=60, keepalive_time=1000)
+    client.get("late")
+    with ThreadPoolExecutor() as pool, relay.dropping_packets():
+        reading = pool.submit(client.get, "late")
+        abandon_a_write(client, relay, 5)
+    assert reading.result() is None
+
+
+@pytest.mark.parametrize("command", ["gateway", "grpc-proxy"])
+def test_a_proxy_drops_it_too(command, relay, tmp_path):
+    flags = ["--dial-keepalive-timeout=1000s"] if command == "grpc-proxy" else []
+    with (
+        proxying(proxy_of(actcd(), command), tmp_path, [relay], *flags) as proxy,
+        Client(proxy.endpoint, timeout=40) as client,
+    ):
+        client.get("late")
+        with relay.dropping_packets():
+            abandon_a_write(client, relay, 0.3)
+        assert client.get("late") is None
+
+
+def test_a_killed_mirror_leaves_no_write(relay, tmp_path):
+    node = relay.target
+    node.client.put("from/first", "")
+    with Backgrounds(tmp_path) as start:
+        flags = f"--endpoints={node.endpoint}", "--prefix=from/", "--dest-prefix=to/", "--dial-timeout=40s"
+        mirror = start("make-mirror", *flags, relay.endpoint)
+        mirror.wait_for(lambda: node.client.get("to/first"), "the first key is copied")
+        with relay.dropping_packets():
+            node.client.put("from/late", VALUE)
+            mirror.wait_for(lambda: is_on_its_way(relay), "the write is sent")
+            mirror.close()
+            assert not is_on_its_way(relay)
+
+
+def test_a_connection_whose_calls_were_answered_is_not_reset(make_client, relay):
+    client = make_client(relay.endpoint, timeout=40)
+    list(client.stream("Status", StatusRequest()))  # also reads the trailers
+    with client._caller._channels[0]._socket.dup() as same:
+        client.close()
+        assert same.getsockopt(socket.SOL_SOCKET, socket.SO_LINGER, 8) == bytes(8)
