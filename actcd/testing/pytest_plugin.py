@@ -9,6 +9,7 @@ import os
 import sys
 from contextlib import ExitStack, contextmanager
 from functools import partial
+from inspect import signature
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -27,8 +28,16 @@ MARK = (
 )
 OPTIONS = frozenset(("members", "settings", "extensions", "data", "snapshot", "tls", "auth"))
 
-WATCHED = pytest.StashKey[list["Watched"]]()
-"""The nodes of a test, for its report."""
+IS_SUPPORTED = hasattr(pytest, "StashKey") and "wrapper" in signature(pytest.hookimpl).parameters
+"""False for an old pytest or pluggy, whose runs must still work if they use none of these fixtures."""
+
+if IS_SUPPORTED:
+    WATCHED = pytest.StashKey[list["Watched"]]()
+    """The nodes of a test, for its report."""
+
+
+def _wrapper(hook: Callable[..., object]) -> Callable[..., object] | None:
+    return pytest.hookimpl(wrapper=True)(hook) if IS_SUPPORTED else None
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -44,14 +53,14 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", MARK)
 
 
-@pytest.hookimpl(wrapper=True)
+@_wrapper
 def pytest_runtest_setup() -> Generator[None]:
     """Skip a test whose fixture is not supported by the nodes that the command line selects."""
     with _skipping():
         yield
 
 
-@pytest.hookimpl(wrapper=True)
+@_wrapper
 def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Skip a test that uses an operation which its node does not support.  Fail one whose extension has failed."""
     with ExitStack() as checks, _skipping():
@@ -71,7 +80,7 @@ def _skipping() -> Iterator[None]:
         raise
 
 
-@pytest.hookimpl(wrapper=True)
+@_wrapper
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """Add the state of its nodes to the report of a failed test."""
     report = yield
@@ -148,6 +157,8 @@ def etcd_cluster(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 
 def _make_node(request: pytest.FixtureRequest) -> Callable[..., Node]:
     """Return the class or function that creates the nodes that the command line selects."""
+    if not IS_SUPPORTED:
+        raise pytest.UsageError("the etcd fixtures need a newer pytest: pip install 'pytest>=8'")
     if binary := request.config.getoption("--etcd-binary"):
         program = [str(binary)]
     elif request.config.getoption("--etcd-process"):
@@ -177,10 +188,12 @@ def _options(request: pytest.FixtureRequest, *names: str) -> dict[str, Any]:
 
 def _watch(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, nodes: Sequence[Node]) -> None:
     """Set the variables by which programs under test find *nodes*, and add the nodes to the report."""
+    from actcd.client import fixture_guard
     from actcd.testing.report import Watched
     from actcd.testing.variables import variables_for
 
     request.node.stash.setdefault(WATCHED, []).extend(Watched(node) for node in nodes)
+    monkeypatch.setattr(fixture_guard, "ports", fixture_guard.ports | {node.port for node in nodes})
     for name, value in variables_for(",".join(node.url for node in nodes), os.environ).items():
         if value:
             monkeypatch.setenv(name, value)
