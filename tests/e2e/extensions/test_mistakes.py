@@ -5,6 +5,7 @@ from functools import wraps
 
 import pytest
 
+from actcd.actors.extensions.declarations import read_declarations
 from actcd.extension import ExtensionActor, Refused, Response, guard, page
 from actcd.testing import Node
 from tests.e2e.extensions.helpers import ask, entry, logged
@@ -65,4 +66,6 @@ def test_each_mistake_is_logged_once():
         assert node.client.put("/flags/a", "on")
         assert [ask(node, path)[0] for path in ("/pair", "/pair", "/right", "/data")] == [200, 200, 404, 200]
         handlers = re.findall(r"handler=(\w+)", "\n".join(logged(node, "extension-mistake")))
-    assert sorted(handlers) == ["hidden_guard", "hidden_page", *["item"] * 4, "pair", "pattern"]
+    assert sorted(handlers) == ["hidden_guard", "hidden_page", "item", "pair", "pattern"]
+    advice = [text for name, text in read_declarations(Mistaken, None).mistakes if name == "item"]
+    assert advice == ["a page's path has no placeholders; use '/items/', and read request.path"] * 4
