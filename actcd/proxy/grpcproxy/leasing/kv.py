@@ -69,7 +69,7 @@ class LeasingKv(Forwarder):
     def __init__(self, upstream: UpstreamSender, prefix: bytes, namespace: bytes, log: Any) -> None:
         self._upstream = upstream
         self._prefix = prefix
-        self._session = LeasingSession(upstream, prefix, namespace, self._seen, log)
+        self._session = LeasingSession(upstream, prefix, namespace, self._seen, self._start_over, log)
         self._owned: dict[bytes, LeaseKey] = {}
         self._acquiring: dict[bytes, bool] = {}
         """Keys that are being acquired, and whether a write or another proxy has asked for them since."""
@@ -111,7 +111,7 @@ class LeasingKv(Forwarder):
         self._wake(lambda write: now_s >= write.again_s)
 
     def disown(self) -> None:
-        """Give up all keys, because anonymous clients may no longer read them."""
+        """Give up all keys, if any are owned."""
         if self._owned:
             self._owned.clear()
             self._session.drop()
@@ -319,6 +319,14 @@ class LeasingKv(Forwarder):
                 self._waiting.append(write)
 
     # -- leasing keys ------------------------------------------------------------------------------------------------
+
+    def _start_over(self) -> None:
+        """Forget all keys and the revision, because the cluster may have been restored while there was no watch.
+
+        A backup can contain the lease and the leasing keys together with older values, so they prove nothing.
+        """
+        self.disown()
+        self._header = ResponseHeader()
 
     def _seen(self, event: Event) -> None:
         """Handle a change of a leasing key."""

@@ -103,16 +103,18 @@ class LeasingSession:
         prefix: bytes,
         namespace: bytes,
         seen: Callable[[Event], None],
+        listed: Callable[[], None],
         log: Any,
     ) -> None:
         """*seen* is called with each change of a leasing key.
 
-        For keys that exist when the watch starts, it is called with a put.
+        At each start of the watch, *listed* is called, and then *seen* with a put for each existing key.
         """
         self._upstream = upstream
         self._prefix = prefix
         self._namespace = namespace
         self._seen = seen
+        self._listed = listed
         self._log = log
         self.lease = 0
         """0 if there is none."""
@@ -223,6 +225,7 @@ class LeasingSession:
         if answer is None:
             self._watch_again(watch)
             return
+        self._listed()
         for kv in answer.kvs:
             self._seen(Event(kv=kv))
         prefix = self._namespace + self._prefix
