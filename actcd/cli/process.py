@@ -37,6 +37,7 @@ def _set_signals() -> None:
         if signal.getsignal(number) == signal.SIG_DFL:
             with suppress(OSError):  # emulators and debuggers reserve some
                 signal.signal(number, lambda *_: None)  # child programs would inherit SIG_IGN
+    signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # if a parent left it ignored, each child would seem to exit with 0
     end_on(signal.SIGTERM)  # until a command has a handler of its own
     end_on(signal.SIGQUIT)
     faulthandler.register(signal.SIGQUIT, 2, chain=True)  # it prints the stacks even if a thread keeps the GIL

@@ -119,7 +119,11 @@ def _run(program: Sequence[str], held: _Held, *, stops_on_loss: bool) -> None:
 
 
 def _start(program: Sequence[str], held: _Held) -> subprocess.Popen[bytes]:
-    """Start *program*, and forward SIGTERM to it.  Ctrl-C reaches all processes of the terminal by itself."""
+    """Start *program*, and forward SIGTERM to it.  Ctrl-C reaches all processes of the terminal by itself.
+
+    Called as `etcdctl`, it forwards nothing: scripts for etcdctl signal all processes, and a second SIGTERM would end
+    the program's clean-up.
+    """
     told = {"ETCD_LOCK_KEY": os.fsdecode(held.holder.own_key), "ETCD_LOCK_REV": str(held.revision)}
     stdin = subprocess.DEVNULL if is_etcdctl() else None
     held.main.on_signal = lambda _: None
@@ -127,9 +131,10 @@ def _start(program: Sequence[str], held: _Held) -> subprocess.Popen[bytes]:
         process = subprocess.Popen(program, env={**told, **os.environ}, stdin=stdin, close_fds=False)  # noqa: S603 - chosen by the user
     except OSError as error:
         raise CommandError(f"exec: {program[0]}: {error.strerror}") from error
-    held.main.on_signal = lambda number: process.terminate() if number == signal.SIGTERM else None
-    if held.main.is_interrupted:  # while the program was being started
-        process.terminate()
+    if not is_etcdctl():
+        held.main.on_signal = lambda number: process.terminate() if number == signal.SIGTERM else None
+        if held.main.is_interrupted:  # while the program was being started
+            process.terminate()
     return process
 
 

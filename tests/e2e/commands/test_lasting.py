@@ -19,7 +19,7 @@ import pytest
 from actcd import Client
 from tests.e2e import releases
 from tests.e2e.commands.background import PATIENCE_S, Backgrounds
-from tests.e2e.harness import Server, actcd, running
+from tests.e2e.harness import ACTCD, Server, actcd, running
 from tests.e2e.python_client.balancers import Relay
 from tests.support.linux import needs_linux
 from tests.support.samples import sampled
@@ -156,6 +156,22 @@ def test_a_signal_ends_a_lock_that_cannot_be_released(start, member):
     member.kill()
     command.process.terminate()
     assert command.exit_code() == 255
+
+
+@pytest.mark.parametrize("tool", ["ours", pytest.param("real", marks=pytest.mark.reference)])
+def test_etcdctl_forwards_no_signal_and_keeps_the_lock(tool, start, client, our_etcdctl):
+    etcdctl = our_etcdctl if tool == "ours" else releases.tool("etcdctl")
+    script = 'kill $PPID; sleep 1; "$0" get --prefix job/ --count-only -w fields'  # time for a signal to come back
+    command = start("lock", "job", "--", "sh", "-c", script, etcdctl, tool=[etcdctl])
+    assert (command.exit_code(), command.lines[-1:], client.count(prefix="job/")) == (0, ['"Count" : 1'], 0)
+
+
+@pytest.mark.parametrize("words", sampled(["lock job", "watch k --rev=1", "dev --members=1"], "lock job"))
+def test_a_failed_program_fails_its_command_although_sigchld_was_ignored(words, start, client):
+    client.put("k", "v")
+    parent = "import os, signal as s, sys; s.signal(s.SIGCHLD, s.SIG_IGN); os.execv(sys.argv[1], sys.argv[1:])"
+    command = start(*words.split(), "--", "sh", "-c", "echo ran; false", tool=[sys.executable, "-c", parent, *ACTCD])
+    assert (command.exit_code(), command.lines[-1:]) == (1, ["ran"])
 
 
 @pytest.mark.parametrize("how", ["simple", "table"])
