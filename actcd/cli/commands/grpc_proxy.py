@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.messages.serve import Drain, StartServing
 from actcd.actors.metrics import MetricsActor
@@ -81,6 +81,13 @@ class ProxyStartError(Exception):
     """The proxy cannot start.  The text is for the operator."""
 
 
+class ProxyListener(NamedTuple):
+    """A listening socket, and its TLS policy; None without TLS."""
+
+    socket: socket.socket
+    security: TlsPolicy | None
+
+
 @dataclass(frozen=True, slots=True)
 class ProxyPlan:
     """Everything that is needed to start the proxy."""
@@ -88,12 +95,8 @@ class ProxyPlan:
     upstream: Upstream
     front: ProxyOptions
     limits: Limits
-    sockets: tuple[socket.socket, ...]
-    metrics_sockets: tuple[socket.socket, ...]
-    pages_secure: bool
-    """Whether the listener for HTTP pages uses TLS, too."""
-    server_tls: ServerTls | None
-    """TLS configuration of the listeners for clients; None without TLS."""
+    listeners: Sequence[ProxyListener]
+    metrics_listeners: Sequence[ProxyListener]
     fetching: ClientTls | None
     """TLS configuration for fetching pages from the members; None without TLS."""
 
@@ -193,24 +196,22 @@ def assemble(
     metrics = actors.spawn(MetricsActor, own=partial(process_numbers, host), clock=clock)
 
     def report_ready() -> None:
-        host_name, port = plan.sockets[0].getsockname()[:2]
+        host_name, port = plan.listeners[0].socket.getsockname()[:2]
         logger.info("started gRPC proxy", address=f"{host_name}:{port}")
         logger.info("ready to serve client requests")
         notify_ready(logger)
 
-    def front(sockets: Sequence[socket.socket], *, for_pages: bool) -> Address[FrontMessage]:
-        secure = plan.server_tls is not None and (plan.pages_secure or not for_pages)
-
+    def front(listeners: Sequence[ProxyListener], *, for_pages: bool) -> Address[FrontMessage]:
         def make_engine(routes: Routes, http: HttpHandler) -> NativeEngine:
-            listener = NativeListener(
+            native = partial(
+                NativeListener,
                 Routes({}, {}) if for_pages else routes,
                 http,
                 plan.limits,
                 logger.bind(actor="front"),
                 fatal=lambda error: host.crashed("ProxyServerActor", error),
-                security=TlsPolicy(plan.server_tls) if secure and plan.server_tls is not None else None,
             )
-            return NativeEngine([(listener, each) for each in sockets])
+            return NativeEngine([(native(security=each.security), each.socket) for each in listeners])
 
         return actors.spawn(
             ProxyServerActor,
@@ -234,10 +235,10 @@ def assemble(
             logger=logger.bind(actor="front"),
         )
 
-    main = front(plan.sockets, for_pages=False)
+    main = front(plan.listeners, for_pages=False)
     fronts = [main]
-    if plan.metrics_sockets:
-        fronts.append(front(plan.metrics_sockets, for_pages=True))
+    if plan.metrics_listeners:
+        fronts.append(front(plan.metrics_listeners, for_pages=True))
     registries: list[Address[Drain]] = []
     if settings.resolver_prefix:
         registry = actors.spawn(
@@ -306,18 +307,20 @@ def plan(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> ProxyPlan:
     )
     fetching = None if files is None else ClientTls(files, logger.bind(tls="pages"))
     tls_of_listener = server_tls(flags, logger)
+    security = None if tls_of_listener is None else TlsPolicy(tls_of_listener)
     pages_secure = flags.metrics_addr.startswith("https://")
-    if pages_secure and tls_of_listener is None:
+    if pages_secure and security is None:
         raise ProxyStartError("metrics-addr needs TLS, but there is no certificate: set cert-file or auto-tls")
     with ExitStack() as opened:
-        sockets = (opened.enter_context(listen(flags.listen_addr)),)
+        listener = ProxyListener(opened.enter_context(listen(flags.listen_addr)), security)
         logger.info("listening for client requests on", address=flags.listen_addr)
-        metrics_sockets: tuple[socket.socket, ...] = ()
+        metrics_listeners: list[ProxyListener] = []
         if flags.metrics_addr:
-            metrics_sockets = (opened.enter_context(listen(metrics_address(flags.metrics_addr))),)
+            listening = opened.enter_context(listen(metrics_address(flags.metrics_addr)))
+            metrics_listeners.append(ProxyListener(listening, security if pages_secure else None))
             logger.info("serving metrics and health", address=flags.metrics_addr)
         opened.pop_all()
-    return ProxyPlan(upstream, front, limits, sockets, metrics_sockets, pages_secure, tls_of_listener, fetching)
+    return ProxyPlan(upstream, front, limits, [listener], metrics_listeners, fetching)
 
 
 def server_tls(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> ServerTls | None:

@@ -12,13 +12,13 @@ import time
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from actcd.cli.commands.grpc_proxy import RECEIVE_BYTES_MAX, ProxyPlan, ProxyStartError, run_plan
+from actcd.cli.commands.grpc_proxy import RECEIVE_BYTES_MAX, ProxyListener, ProxyPlan, ProxyStartError, run_plan
 from actcd.config.tls import peers_side
 from actcd.core.secret import without_secrets
 from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError, find_peers
 from actcd.daemon.bootstrap.existing_cluster import fetch_remote_cluster
 from actcd.daemon.discovery.cancellation import Cancelled, StopToken
-from actcd.daemon.listeners.engines import client_limits, http_options
+from actcd.daemon.listeners.engines import client_limits, client_security, http_options
 from actcd.daemon.listeners.peer_dialer import proxies_of
 from actcd.daemon.listeners.sockets import ListenError, listen
 from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
@@ -37,6 +37,8 @@ if TYPE_CHECKING:
 
     from actcd.config.config_warnings import ConfigWarning
     from actcd.config.schema import Config
+    from actcd.config.urls import Url
+    from actcd.daemon.tls.load import MemberTls
 
 EXIT_FAILED = 1
 RETRY_S = 1.0
@@ -88,11 +90,10 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
     tls = None
     if secure_members:
         tls = ReloadingValue(tls_files(config, peers_side(config)), upstream_tls, logger.bind(tls="members"))
-    own_urls = config.member.listen_client_urls
     with ExitStack() as opened:
         try:
-            sockets = tuple(opened.enter_context(listen(url, beside=own_urls)) for url in own_urls)
-            pages = tuple(opened.enter_context(listen(url)) for url in config.metrics.listen_metrics_urls)
+            listeners = _listeners(config, config.member.listen_client_urls, transport, opened)
+            metrics_listeners = _listeners(config, config.metrics.listen_metrics_urls, transport, opened)
         except ListenError as refused:
             raise ProxyStartError(str(refused)) from refused
         opened.pop_all()
@@ -108,9 +109,21 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
             http=http_options(config, ListenerRole.ALL, logger),
         ),
         limits=client_limits(config)._replace(receive_message_bytes_max=RECEIVE_BYTES_MAX),
-        sockets=sockets,
-        metrics_sockets=pages,
-        pages_secure=any(url.secure for url in config.metrics.listen_metrics_urls),
-        server_tls=transport.clients if any(url.secure for url in config.member.listen_client_urls) else None,
+        listeners=listeners,
+        metrics_listeners=metrics_listeners,
         fetching=transport.dialling if secure_members else None,
     )
+
+
+def _listeners(config: Config, urls: Sequence[Url], transport: MemberTls, opened: ExitStack) -> list[ProxyListener]:
+    """Open one listener for each address, which accepts the schemes of its *urls*.  Raises ListenError."""
+    by_address: dict[object, list[Url]] = {}
+    for url in urls:
+        by_address.setdefault(url.address, []).append(url)
+    return [
+        ProxyListener(
+            opened.enter_context(listen(same[0], beside=urls)),
+            client_security(config, same, ListenerRole.ALL, transport),
+        )
+        for same in by_address.values()
+    ]

@@ -3,6 +3,7 @@
 import json
 import sys
 from base64 import b64encode
+from contextlib import ExitStack
 
 import pytest
 
@@ -10,6 +11,8 @@ from actcd import Client
 from tests.e2e.clusters.with_dns import WITH_DNS
 from tests.e2e.grpc_proxies import OldProxy
 from tests.e2e.harness import Program, actcd, initial_cluster, running
+from tests.e2e.proxies.calls import page
+from tests.e2e.security.tls_site import Site, wait_until_up
 from tests.support.dns_server import serving
 
 pytestmark = pytest.mark.e2e
@@ -52,3 +55,24 @@ def test_a_proxy_finds_its_peers_at_a_discovery_service(tmp_path, server):
     settings = {"discovery-endpoints": f"http://{server.endpoint}", "discovery-token": "proxied"}
     with running(OldProxy(actcd(), tmp_path / "proxy", settings)) as proxy:
         assert proxy.post("kv/range", {"key": KEY})[0] == 200
+
+
+@pytest.mark.parametrize("setting", ["listen_client_urls", "listen_metrics_urls"])
+def test_each_url_is_served_with_its_scheme(tmp_path, server, setting):
+    with ExitStack() as stack:
+        site = Site(tmp_path, stack)
+        plain, secure, both = site.port(), site.port(), site.port()
+        places = (("https", secure), ("https", both), ("http", both), ("http", plain))
+        proxy = site.launch(
+            "proxy",
+            actcd(),
+            proxy="on",
+            initial_cluster=initial_cluster([server]),
+            client_transport_security=site.section(site.server),
+            **{setting: ",".join(f"{scheme}://127.0.0.1:{port}" for scheme, port in places)},
+        )
+        path = "/proxy/metrics"
+        wait_until_up(proxy, plain, path)
+        assert [page(port, path)[0] for port in (secure, both)] == [400, 200]
+        assert [site.get(port, site.root, path) for port in (secure, both)] == [200, 200]
+        assert site.get(secure, None, path) is None
