@@ -48,6 +48,14 @@ ALSO_OF_MEMBERS: Final = frozenset({"debug", "discovery-srv", "discovery-srv-nam
 
 COMMAND_NAMES: Final = frozenset({*MODULES, *TOOL_NAMES, "help", "version"})
 
+_REPLACEMENTS: Final = {"ls": "get --prefix --keys-only PREFIX", "set": "put KEY VALUE", "rm": "del KEY"}
+
+
+def replacement_hint(word: str) -> str:
+    """Return the error for a command of etcdctl's v2 API, with its replacement; empty for other words."""
+    replacement = _REPLACEMENTS.get(word)
+    return f"\"{word}\" is a command of etcd's v2 API: use 'actcd {replacement}'" if replacement else ""
+
 
 def is_for_client(arguments: Sequence[str]) -> bool:
     """Return whether a command line (without the program's name) is that of a client command."""

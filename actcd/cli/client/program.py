@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final, NoReturn
 
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_BAD_FEATURE, EXIT_FAILED, CommandError
 from actcd.cli.client.options import from_variables
-from actcd.cli.names import GLOBAL_FLAGS, MODULES, SNAPSHOT, command_first, flag_name
+from actcd.cli.names import GLOBAL_FLAGS, MODULES, SNAPSHOT, command_first, first_word_at, flag_name, replacement_hint
 from actcd.cli.tools.commands import BadArguments, BadChoice, BadFlag, HelpWanted, read
 from actcd.cli.tools.output import put_line
 from actcd.core.secret import without_secrets
@@ -78,6 +78,8 @@ def split_command(arguments: Sequence[str]) -> tuple[Command, list[str]]:
         name, *rest = command_first([*rest, "--help"])
     if name in {*MODULES, SNAPSHOT}:
         return load(name), rest
+    if (at := first_word_at(arguments)) is not None and (hint := replacement_hint(arguments[at])):
+        raise BadArguments(hint)
     for each in arguments:  # an unknown switch hides the command, which counts as its value
         if each.startswith("--") and flag_name(each) not in GLOBAL_FLAGS:
             raise BadFlag(f"unknown flag: {each.partition('=')[0]}; see 'actcd --help'")

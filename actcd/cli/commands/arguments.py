@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.cli.names import CHECK_CONFIG, COMMAND_NAMES, TOOL_NAMES
+from actcd.cli.names import CHECK_CONFIG, COMMAND_NAMES, TOOL_NAMES, replacement_hint
 from actcd.config.config_warnings import nearest
 from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, ConfigError
 from actcd.config.flags import VERSION_FLAG, read_flags
@@ -105,6 +105,8 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         return _check_config_command(arguments[1:], environ)
     if word in PROXIES or word in TOOL_NAMES:
         return RunTool(word, tuple(arguments[1:]))
+    if hint := replacement_hint(word):
+        return Refused(EXIT_REFUSED, (hint,))
     flags = read_flags(arguments)
     if flags.help_wanted:
         from actcd.cli.commands.overview import OVERVIEW
@@ -147,14 +149,20 @@ def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Re
 
 
 def _check_config_command(rest: Sequence[str], environ: Mapping[str, str]) -> Command:
-    from actcd.cli.commands.declarations import CHECK, SEAT, STRICT
+    from actcd.cli.commands.declarations import CHECK, FILE, SEAT, STRICT
     from actcd.cli.tools.commands import BadArguments, HelpWanted, read
 
+    usage = Refused(EXIT_SYNTAX, ("usage: actcd check-config [--strict] [--name NAME] [--config-file] FILE",))
     try:
         asked = read(CHECK, rest)
     except BadArguments:
-        return Refused(EXIT_SYNTAX, ("usage: actcd check-config [--strict] [--name NAME] FILE",))
+        return usage
     if isinstance(asked, HelpWanted):
         return ShowHelp(asked.text)
     _, given = asked
-    return CheckConfig(given.word(0), given[STRICT], given[SEAT] or environ.get("ETCD_NAME", ""))
+    paths = [*given.words, given[FILE]] if FILE in given else list(given.words)
+    if not paths and (path := environ.get("ETCD_CONFIG_FILE")):
+        paths = [path]
+    if len(paths) != 1:
+        return usage
+    return CheckConfig(paths[0], given[STRICT], given[SEAT] or environ.get("ETCD_NAME", ""))

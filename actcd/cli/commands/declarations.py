@@ -51,11 +51,12 @@ GRPC_PROXY: Final = _proxy(
 )
 STRICT: Final = switch("strict", "Also fail on keys that are ignored, such as misspelt ones, and on doubtful values")
 SEAT: Final = Option("name", str, "", "The entry of `members` to check it for; by default that of this host", "NAME")
+FILE: Final = Option(CONFIG_FILE_FLAG, str, "", "The configuration file, in place of the argument", "FILE")
 CHECK: Final = Command(
     CHECK_CONFIG,
     "Load a configuration file like a start, and report all errors and warnings.",
-    words=(Word("FILE", "The configuration file"),),
-    options=(STRICT, SEAT),
+    words=(Word("FILE", "The configuration file; by default that of ETCD_CONFIG_FILE", optional=True),),
+    options=(STRICT, SEAT, FILE),
 )
 
 

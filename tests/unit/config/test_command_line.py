@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from actcd.cli.client.program import split_command
 from actcd.cli.commands.arguments import (
     CheckConfig,
     Refused,
@@ -22,6 +23,7 @@ from actcd.cli.commands.arguments import (
     parse,
 )
 from actcd.cli.commands.overview import GROUPS
+from actcd.cli.tools.commands import BadArguments
 from actcd.cli.tools.programs import program
 from actcd.config.load import SystemInfo
 from actcd.config.schema import DECLARED
@@ -138,11 +140,24 @@ def test_help_and_version_are_commands_too() -> None:
     )
 
 
-@pytest.mark.parametrize("rest", [[], ["a", "b"], ["--config-file"]])
+@pytest.mark.parametrize("rest", [[], ["a", "b"], ["--config-file"], ["a", "--config-file=b"]])
 def test_check_config_wants_one_file(rest: list[str]) -> None:
     """Anything else is a usage error."""
     command = parse(["check-config", *rest], {}, MACHINE)
-    assert command == Refused(2, ("usage: actcd check-config [--strict] [--name NAME] FILE",))
+    assert command == Refused(2, ("usage: actcd check-config [--strict] [--name NAME] [--config-file] FILE",))
+
+
+@pytest.mark.parametrize(("rest", "path"), [([], "variable"), (["a"], "a"), (["--config-file", "a"], "a")])
+def test_check_config_prefers_its_arguments_to_the_variable(rest, path):
+    assert parse(["check-config", *rest], {"ETCD_CONFIG_FILE": "variable"}, MACHINE) == CheckConfig(path)
+
+
+@pytest.mark.parametrize(("old", "new"), [("ls", "get --prefix"), ("set", "put"), ("rm", "del")])
+def test_a_command_of_the_v2_api_names_its_replacement(old, new):
+    exit_code, [line] = parse([old, "/a"], {}, MACHINE)
+    assert (exit_code, f"use 'actcd {new}" in line) == (1, True)
+    with pytest.raises(BadArguments, match=line):
+        split_command(["--endpoints", "a:1", old, "--recursive", "/a"])
 
 
 def check(tmp_path: Path, text: str) -> tuple[int, list[str]]:
