@@ -375,6 +375,16 @@ def test_no_read_is_stale(seed: int) -> None:
     assert run.written > 50
 
 
+def test_a_read_succeeds_if_the_lease_ends_before_its_key_is_acquired() -> None:
+    run, outcomes = Run(0, faults=0.0, proxies=1), []
+    run.world.run(5.0)
+    for lease in list(run.member.ends_s):
+        run.member.answer(REVOKE, LeaseRevokeRequest(ID=lease).SerializeToString())
+    run.proxies[0].pass_on(AskedCall(RANGE), RangeRequest(key=b"new").SerializeToString(), outcomes.append)
+    run.world.run(6.0)
+    assert [type(each) for each in outcomes] == [bytes]
+
+
 def test_owners_that_ignore_their_own_writes_are_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     """Without finding planted faults, the test above would prove nothing."""
     monkeypatch.setattr(LeaseKey, "begin_write", lambda owned: setattr(owned, "writes", owned.writes + 1))

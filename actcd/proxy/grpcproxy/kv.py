@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from google.protobuf.message import DecodeError, Message
 
+from actcd.core.apply.validation import is_serializable
 from actcd.core.errors import EtcdError
 from actcd.core.wire import tags
 from actcd.core.wire.varint import read_varint
@@ -18,12 +19,15 @@ from actcd.proto.rpc_pb2 import (
     DeleteRangeRequest,
     PutRequest,
     RangeRequest,
+    RangeStreamResponse,
+    RequestOp,
     ResponseHeader,
     TxnRequest,
 )
 from actcd.proxy.grpcproxy.cache import EVERYTHING
 from actcd.proxy.grpcproxy.errors import NO_GREATER_REVISION, READ_ONLY, SURE
 from actcd.proxy.grpcproxy.methods import COMPACT, DELETE_RANGE, PUT, RANGE, REVOKE, TXN
+from actcd.proxy.grpcproxy.namespace import MethodRewriter
 from actcd.services.concurrency.steps import prefix_of, prefix_range_end
 from actcd.services.decode import decode
 from actcd.services.errors import status_of
@@ -33,6 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
 
     from actcd.net.rpc import Call
+    from actcd.proto.rpc_pb2 import Compare
     from actcd.proxy.grpcproxy.cache import RangeCache
 
 TRIES_PER_ENDPOINT: Final = 5
@@ -70,7 +75,7 @@ class KvProxy:
         self._ordered = ordered
         self._read_only = read_only
         self._revision = 0
-        """Highest revision that any read has returned.  Used only if reads are ordered."""
+        """Highest revision that any read has returned; 0 before the first linearizable one.  Only for ordered reads."""
         self.hits = 0
         self.misses = 0
 
@@ -104,7 +109,28 @@ class KvProxy:
             if cached:
                 self._cache.add(request, answer, revision_of(answer), rules)
 
-        self._read(call, body, take, serializable=request.serializable)
+        if self._ordered and request.serializable:
+            self._read_in_order(call, request, body, take)
+        else:
+            self._try_read(call, body, take, revision_min=0, retries=0)
+
+    def ordered_stream(self, namespace: MethodRewriter | None) -> MethodRewriter:
+        """Return the rewriter that orders a RangeStream, after that of the *namespace*.
+
+        The stream becomes linearizable: only its last chunk has the revision, which is too late to ask another member.
+        """
+
+        def enter(request: RangeRequest) -> None:
+            if namespace is not None:
+                namespace.enter(request)
+            request.serializable = False
+
+        def leave(answer: RangeStreamResponse) -> None:
+            if namespace is not None:
+                namespace.leave(answer)
+            self._revision = max(self._revision, answer.range_response.header.revision)
+
+        return MethodRewriter(request=RangeRequest, response=RangeStreamResponse, enter=enter, leave=leave)
 
     def _find(self, call: Call, request: RangeRequest) -> bool:
         """Answer *call* from the cache; return whether that was possible."""
@@ -121,14 +147,30 @@ class KvProxy:
         call.reply(answer)
         return True
 
-    def _read(self, call: Call, body: bytes, take: Callable[[bytes], None], *, serializable: bool) -> None:
-        """Forward a read.
+    def _read_in_order(
+        self, call: Call, request: RangeRequest | TxnRequest, body: bytes, take: Callable[[bytes], None]
+    ) -> None:
+        """Repeat a serializable read until its revision is no lower than that of any read that ended before it began.
 
-        If reads are ordered, a serializable read is repeated until its revision is no lower than that of any read that
-        had ended before it began.
+        While no revision is known, a linearizable read comes first, which covers the reads before the proxy's start.
         """
-        revision_min = self._revision if serializable else 0
-        self._try_read(call, body, take, revision_min, TRIES_PER_ENDPOINT * self._passing.endpoint_count)
+
+        def read() -> None:
+            self._try_read(call, body, take, self._revision, TRIES_PER_ENDPOINT * self._passing.endpoint_count)
+
+        def probed(outcome: bytes | Status) -> None:
+            if isinstance(outcome, Status) or call.done:
+                finish(call, outcome)
+            else:
+                self.learn(outcome)
+                read()
+
+        if self._revision:
+            read()
+        elif (probe := revision_probe(request)) is not None:
+            self._passing.pass_on(call, probe.SerializeToString(), probed)
+        else:
+            self._passing.pass_on(call, body, partial(finish, call))
 
     def _try_read(
         self, call: Call, body: bytes, take: Callable[[bytes], None], revision_min: int, retries: int
@@ -165,6 +207,9 @@ class KvProxy:
         """Forward a transaction.  The ranges that it compares or may write are removed from the cache."""
         request = decode(call, TxnRequest, body)
         if request is None:
+            return
+        if self._ordered and is_serializable(request):
+            self._read_in_order(call, request, body, lambda _answer: None)  # its revision outdates older cached ranges
             return
         written = list(writes(request))
         if written and self._read_only:
@@ -229,6 +274,21 @@ class KvProxy:
     def _note_written(self, written: Written, revision: int | None) -> None:
         for key, range_end in written:
             self._cache.written(key, range_end, revision)
+
+
+def revision_probe(request: RangeRequest | TxnRequest) -> RangeRequest | TxnRequest | None:
+    """Return a linearizable read that needs no more permissions than *request*; None for an empty transaction."""
+    if isinstance(request, RangeRequest):
+        return _counting(request)
+    operations = (*request.success, *request.failure)
+    if not operations and not request.compare:
+        return None
+    first = operations[0].request_range if operations else request.compare[0]
+    return TxnRequest(success=[RequestOp(request_range=_counting(first))])
+
+
+def _counting(keys: RangeRequest | Compare) -> RangeRequest:
+    return RangeRequest(key=keys.key, range_end=keys.range_end, count_only=True)
 
 
 def keys_below(name: bytes) -> tuple[bytes, bytes]:

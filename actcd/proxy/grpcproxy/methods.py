@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 RANGE: Final = "/etcdserverpb.KV/Range"
+RANGE_STREAM: Final = "/etcdserverpb.KV/RangeStream"
 PUT: Final = "/etcdserverpb.KV/Put"
 DELETE_RANGE: Final = "/etcdserverpb.KV/DeleteRange"
 TXN: Final = "/etcdserverpb.KV/Txn"
@@ -37,7 +38,7 @@ UNARY: Final = (
 """Unary methods that are forwarded unchanged, except for the namespace."""
 
 STREAMS: Final = (
-    "/etcdserverpb.KV/RangeStream",
+    RANGE_STREAM,
     "/etcdserverpb.Maintenance/Snapshot",
     "/v3electionpb.Election/Observe",
 )
@@ -50,7 +51,7 @@ READS: Final = frozenset(
         WATCH,
         HEALTH_CHECK,
         "/grpc.health.v1.Health/Watch",
-        "/etcdserverpb.KV/RangeStream",
+        RANGE_STREAM,
         "/etcdserverpb.Maintenance/Snapshot",
         "/v3electionpb.Election/Observe",
         "/v3electionpb.Election/Leader",

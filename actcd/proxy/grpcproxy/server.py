@@ -49,7 +49,7 @@ from actcd.proxy.grpcproxy.messages import (
     StreamOpened,
 )
 from actcd.proxy.grpcproxy.metadata import InvalidMetadataError, group_of, metadata_of
-from actcd.proxy.grpcproxy.methods import KEEP_ALIVE, MEMBER_LIST, RANGE, READS, STREAMS, UNARY, WATCH
+from actcd.proxy.grpcproxy.methods import KEEP_ALIVE, MEMBER_LIST, RANGE, RANGE_STREAM, READS, STREAMS, UNARY, WATCH
 from actcd.proxy.grpcproxy.streams import ASKED_MAX, OwnStream, Registered, SharedStream
 from actcd.services.decode import decode
 from actcd.services.gateway.handler import Gateway
@@ -160,7 +160,9 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         self._leasing: LeasingKv | None = None
         if settings.leasing_prefix:
             inside = b"" if namespace is None else namespace.prefix
-            self._leasing = LeasingKv(self._forwarder, settings.leasing_prefix, inside, logger)
+            self._leasing = LeasingKv(
+                self._forwarder, settings.leasing_prefix, inside, logger, ordered=settings.ordered
+            )
         passing = self._leasing or self._forwarder
         self._kv = KvProxy(passing, self._cache, ordered=settings.ordered, read_only=settings.read_only)
         self._proxies: tuple[tuple[str, str], ...] = ()
@@ -294,6 +296,8 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
         deadline_s = stream.deadline_s
         timeout_s = None if deadline_s is None else max(deadline_s - self._loop.time(), 0.0)
         passage = None if self._namespace is None else self._namespace.passages.get(stream.method)
+        if self._settings.ordered and stream.method == RANGE_STREAM:
+            passage = self._kv.ordered_stream(passage)
         own = OwnStream(self.actor_ref, self, number, stream, metadata, timeout_s, self._upstream, passage)
         self._streams[number] = own
         return own
@@ -435,15 +439,19 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
             self._tasks.run(self._start())
 
     def _recover_order(self) -> None:
-        """Get the cluster's revision, so that serializable reads return nothing older than before this restart."""
+        """Get the cluster's revision, so that serializable reads return nothing older than before this restart.
+
+        With authentication, the members reject this read.  KvProxy then makes it with a client's token.
+        """
 
         def end(outcome: bytes | Status) -> None:
-            if isinstance(outcome, Status):
+            if isinstance(outcome, bytes):
+                self._kv.learn(outcome)
+            elif outcome.message not in CACHE_CLEARING_ERRORS:
                 self._logger.warning("ordering recovery failed, retrying in 1s", error=outcome.message)
                 self._open_at_s = self._clock.monotonic_s() + RECOVERY_RETRY_S
-            else:
-                self._kv.learn(outcome)
-                self._tasks.run(self._start())
+                return
+            self._tasks.run(self._start())
 
         body = RangeRequest(key=b"_", keys_only=True).SerializeToString()
         self._forwarder.ask_as_is(RANGE, body, RECOVERY_RETRY_S * 5, end)

@@ -66,7 +66,11 @@ OWNED_MAX: Final = 100_000
 class LeasingKv(Forwarder):
     """Handles the unary KV calls: answers reads of owned keys, and makes writes wait for the owners of their keys."""
 
-    def __init__(self, upstream: UpstreamSender, prefix: bytes, namespace: bytes, log: Any) -> None:
+    def __init__(
+        self, upstream: UpstreamSender, prefix: bytes, namespace: bytes, log: Any, *, ordered: bool = False
+    ) -> None:
+        """With *ordered*, serializable reads go to the members, because the header of owned keys may be too old."""
+        self._ordered = ordered
         self._upstream = upstream
         self._prefix = prefix
         self._session = LeasingSession(upstream, prefix, namespace, self._seen, self._start_over, log)
@@ -126,7 +130,8 @@ class LeasingKv(Forwarder):
     def _range(self, call: Call, body: bytes, then: Callable[[Outcome], None]) -> None:
         request = RangeRequest.FromString(body)
         key = request.key
-        if not self._session.good or not may_be_owned(request) or token_in(call.metadata) is not None:
+        needs_member = token_in(call.metadata) is not None or (self._ordered and request.serializable)
+        if needs_member or not self._session.good or not may_be_owned(request):
             self._upstream.pass_on(call, body, then)
             return
         owned = self._owned.get(key)
@@ -192,6 +197,9 @@ class LeasingKv(Forwarder):
 
         def end(outcome: Outcome) -> None:
             spoiled = self._acquiring.pop(key)
+            if isinstance(outcome, Status) and outcome.code == Code.NOT_FOUND:  # the lease has ended meanwhile
+                self._ask(call, RANGE, request.SerializeToString(), then)
+                return
             answer = self._txn_answer(outcome, then)
             if answer is None:
                 return

@@ -204,7 +204,7 @@ def read(proxy: KvProxy, key: bytes = b"k", *, serializable: bool = True) -> int
 
 def test_ordered_reads_never_go_back() -> None:
     """If a member lags, the next one is asked. If all lag, the read fails, whatever the cache holds."""
-    proxy = KvProxy(Members(5, 7, 6, 8, 3), RangeCache(lambda: 0.0), ordered=True, read_only=False)
+    proxy = KvProxy(Members(5, 5, 7, 6, 8, 3), RangeCache(lambda: 0.0), ordered=True, read_only=False)
     assert [read(proxy, key) for key in (b"a", b"b")] == [5, 7]
     assert read(proxy, b"c") == 8
     assert read(proxy, b"a") == NO_GREATER_REVISION, "the cached value is older, too"
