@@ -12,7 +12,7 @@ from contextlib import suppress
 from ssl import SSLError
 from typing import Any
 
-from actcd.net.selector import Selector
+from actcd.net.selector import new_selector
 
 
 def drop_tracebacks(error: BaseException | None) -> None:
@@ -70,7 +70,7 @@ class EventLoop(asyncio.SelectorEventLoop):
     """The loop of members and of the gRPC proxy."""
 
     def __init__(self) -> None:
-        super().__init__(Selector())
+        super().__init__(new_selector())
 
     def _make_socket_transport(self, *arguments: Any, **options: Any) -> Any:
         return _Transport(self, *arguments, **options)
