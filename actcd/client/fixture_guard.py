@@ -15,7 +15,9 @@ if TYPE_CHECKING:
     from actcd.client.endpoints import Endpoint
 
 ports: frozenset[int] = frozenset()
-"""The ports of the running test's nodes.  The fixtures set them."""
+"""The ports of the running test's nodes, and that of --etcd-port, which may be 0.  Empty in other tests."""
+has_set_environment = False
+"""Whether a fixture has set ETCD_ENDPOINTS."""
 
 
 def check_write(endpoints: list[Endpoint], request: object) -> None:

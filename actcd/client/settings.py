@@ -163,7 +163,7 @@ def read_settings(
         srv_domain=srv_domain,
         srv_name=srv_name.strip(),
         sync_interval_s=_seconds("sync_interval", sync_interval_s) if sync_interval_s else 0.0,
-        has_ambient_endpoints=endpoints is None and not fixture_guard.ports,
+        has_ambient_endpoints=endpoints is None and not fixture_guard.has_set_environment,
         unread_variables=tuple(name for name, given in files.items() if given is None and os.environ.get(name)),
     )
     if any(endpoint.tls for endpoint in found) or (srv_domain and wants_tls):

@@ -54,6 +54,15 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 @_wrapper
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Guard other clusters during the whole test, because its clean-up fixtures may run before and after ours."""
+    with pytest.MonkeyPatch.context() as patch:
+        if "_etcd_nodes" in getattr(item, "fixturenames", ()):  # a suite's own fixtures may have our public names
+            patch.setattr("actcd.client.fixture_guard.ports", frozenset([item.config.getoption("--etcd-port")]))
+        return (yield)
+
+
+@_wrapper
 def pytest_runtest_setup() -> Generator[None]:
     """Skip a test whose fixture is not supported by the nodes that the command line selects."""
     with _skipping():
@@ -102,7 +111,7 @@ class SharedNodes:
 
 @pytest.fixture(scope="session")
 def _etcd_nodes() -> Iterator[SharedNodes]:
-    """Hold the shared nodes.  Each is started when a test first uses it."""
+    """Hold the shared nodes.  Each is started when a test first uses it.  All our fixtures depend on this one."""
     nodes = SharedNodes()
     with nodes.running:
         yield nodes
@@ -137,7 +146,9 @@ def etcd_shared(
 
 
 @pytest.fixture
-def etcd_node(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Node]:
+def etcd_node(
+    request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, _etcd_nodes: SharedNodes
+) -> Iterator[Node]:
     """Provide an etcd for this test alone, whose revisions begin with 1."""
     with _make_node(request)(**_options(request, "settings", "extensions", "data", "snapshot", "tls", "auth")) as node:
         _watch(request, monkeypatch, [node])
@@ -145,7 +156,9 @@ def etcd_node(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -
 
 
 @pytest.fixture
-def etcd_cluster(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
+def etcd_cluster(
+    request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, _etcd_nodes: SharedNodes
+) -> Iterator[Cluster]:
     """Provide a cluster for this test alone, of three members or as many as its mark says."""
     from actcd.testing.cluster import Cluster
 
@@ -194,6 +207,7 @@ def _watch(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, node
 
     request.node.stash.setdefault(WATCHED, []).extend(Watched(node) for node in nodes)
     monkeypatch.setattr(fixture_guard, "ports", fixture_guard.ports | {node.port for node in nodes})
+    monkeypatch.setattr(fixture_guard, "has_set_environment", True)
     for name, value in variables_for(",".join(node.url for node in nodes), os.environ).items():
         if value:
             monkeypatch.setenv(name, value)

@@ -17,7 +17,17 @@ from actcd.client import AsyncClient, Client, Delete, Get, PermissionDenied, Txn
 
 early, early_async, explicit = Client(timeout=40), AsyncClient(), Client(os.environ["ETCDCTL_ENDPOINTS"], timeout=40)
 
-def test_with_the_fixture(etcd):
+@pytest.fixture
+def clean():
+    pytest.raises(PermissionDenied, early.delete, prefix="")
+    yield
+    pytest.raises(PermissionDenied, Client().delete, prefix="")
+
+@pytest.fixture
+def etcd_cluster():
+    "The suite's own."
+
+def test_with_the_fixture(clean, etcd):
     for write in (
         lambda: early.delete(prefix=""),
         lambda: early.txn(then=[Txn(then=[Delete("real")])]),
@@ -32,7 +42,7 @@ def test_with_the_fixture(etcd):
     with Client(timeout=40) as own:
         own.put("own", "")
 
-def test_without_it():
+def test_without_it(etcd_cluster):
     early.put("without", "")
 """
 
@@ -47,7 +57,7 @@ def run_pytest(folder, source, **variables):
 
 def test_a_client_from_before_the_fixture_does_not_write_to_the_cluster_of_the_shell(tmp_path):
     with Node(data={"real": "kept"}) as real:
-        assert "2 passed" in run_pytest(tmp_path, EARLY_CLIENTS, ETCDCTL_ENDPOINTS=real.url)
+        assert "2 passed in" in run_pytest(tmp_path, EARLY_CLIENTS, ETCDCTL_ENDPOINTS=real.url)
         assert real.dump() == {"real": "kept", "explicit": "", "without": ""}
 
 
