@@ -105,6 +105,12 @@ class Candidates:
         """Return all, the next one first."""
         return list(self.all)
 
+    def after(self, endpoint: Endpoint) -> list[Endpoint]:
+        """Return all, in the order that ends with *endpoint*."""
+        endpoints = self.all
+        first = endpoints.index(endpoint) + 1 if endpoint in endpoints else 0
+        return endpoints[first:] + endpoints[:first]
+
     def prefer(self, endpoint: Endpoint) -> None:
         """Try *endpoint* first from now on."""
         endpoints = self.all

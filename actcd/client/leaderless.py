@@ -21,19 +21,24 @@ class Leaderless:
     """The outage that successive connections see: a series of refusals with NO_LEADER."""
 
     def __init__(self) -> None:
-        self._began_s = self._ends_s = -math.inf
-        self._leaves_s: float | None = None
+        self._began_s = self._ends_s = self._moves_s = -math.inf
 
-    def stays(self, now_s: float, jitter: float) -> bool:
-        """Record a refusal, and return whether to keep the connection.  *jitter* is a factor on the time of a stay."""
+    def is_long(self, now_s: float) -> bool:
+        """Record a refusal, and return whether the outage has outlasted an election."""
         if now_s > self._ends_s:
-            self._began_s, self._leaves_s = now_s, None
+            self._began_s = self._moves_s = now_s
         self._ends_s = now_s + GAP_S_MAX
-        if self._leaves_s is None:
-            self._leaves_s = now_s + jitter * min((now_s - self._began_s - ELECTION_S) / 2, STAY_S_MAX)
-        if now_s >= self._leaves_s:
-            self._leaves_s = None
-        return self._leaves_s is not None
+        return now_s - self._began_s >= ELECTION_S
+
+    def should_move(self, now_s: float, jitter: float, left_s: float = math.inf) -> bool:
+        """Return whether it is time for the next member, and if so, begin the next stay.
+
+        *jitter* is a factor on its length.  It takes only a part of *left_s*, the remaining time of a lease.
+        """
+        if now_s < self._moves_s:
+            return False
+        self._moves_s = now_s + jitter * min((now_s - self._began_s) / 2, STAY_S_MAX, left_s / 4)
+        return True
 
     def prolong(self, connecting_s: float) -> None:
         """Record time for connecting, in which no member could refuse a call."""

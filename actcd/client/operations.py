@@ -208,14 +208,14 @@ def result_of(txn: Txn, response: rpc.TxnResponse, revision: int = 0) -> TxnResu
     done, revision = txn.then if response.succeeded else txn.otherwise, revision or response.header.revision
     results = [_result(operation, answer, revision) for operation, answer in zip(done, response.responses, strict=True)]
     for compare in map(compare_of, txn.when):
-        # The response does not show whether a compared key exists.  One that the transaction puts is meant as a key.
-        if compare.key.endswith(b"/") and not _puts(txn, compare.key):
+        # The response does not show whether a compared key exists.  One that an operation names is meant as a key.
+        if compare.key.endswith(b"/") and not _names(txn, compare.key):
             warn_of_slash("Key", compare.key, compare.range_end)
     return TxnResult(response.succeeded, revision, results)
 
 
-def _puts(txn: Txn, key: bytes) -> bool:
-    return any(isinstance(each, Put) and encode(each.key) == key for each in (*txn.then, *txn.otherwise))
+def _names(txn: Txn, key: bytes) -> bool:
+    return any(encode(getattr(each, "key", None) or b"") == key for each in (*txn.then, *txn.otherwise))
 
 
 def previous_of(answer: rpc.PutResponse) -> Item | None:

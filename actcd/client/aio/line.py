@@ -119,7 +119,7 @@ class Line:
         except BaseException as error:
             await channel.cancel(call)
             if method.may_write:
-                channel.reset_if_stalled()
+                channel.drop_cancelled_write()
             if isinstance(error, TimeoutError):
                 return Outcome(4, "no answer within the time for the call", refused=not call.id)
             raise

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.aio.lease import wait_for_loss
 from actcd.client.aio.retries import Retries
 from actcd.client.drivers.aio import Lock, Startable
+from actcd.client.durations import seconds_of
 from actcd.client.errors import Closed
 from actcd.client.forks import note_fork
 from actcd.client.items import decode, name_of
@@ -32,6 +34,8 @@ class AsyncRegistration(Startable):
     """
 
     def __init__(self, connections: Connections, key: bytes, value: bytes, ttl: Duration, *, wait: bool = True) -> None:
+        if not wait and not (key and math.isfinite(seconds_of(ttl))):  # the background task would only log it
+            raise ValueError("a registration needs a key, and a ttl in seconds")
         self.key = decode(key)
         self._connections = connections
         self._key = key

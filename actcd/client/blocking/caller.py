@@ -8,12 +8,15 @@ Only in a long outage does it stay for a while (leaderless.py).
 
 from __future__ import annotations
 
+import math
 import sys
 import warnings
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.client import fixture_guard
 from actcd.client.blocking.line import LOST, Exchange, Line, Login
+from actcd.client.blocking.scout import Scout
+from actcd.client.blocking.workers import Workers
 from actcd.client.drivers.blocking import Cancelled, Channel, Lock, Shield, Signal, now, run_blocking
 from actcd.client.drivers.system import jitter
 from actcd.client.durations import seconds_of
@@ -63,8 +66,21 @@ CONNECT_WAIT_S_MAX: Final = 1e6
 class Caller:
     """Sends calls on one connection to the first endpoint that serves, and on a new one after a failure."""
 
-    def __init__(self, settings: Settings, login: Login, candidates: Candidates | None = None) -> None:
-        """Callers that share *candidates* all avoid an endpoint that has failed for one of them."""
+    def __init__(
+        self,
+        settings: Settings,
+        login: Login,
+        candidates: Candidates | None = None,
+        *,
+        workers: Workers | None = None,
+        renews: bool = False,
+    ) -> None:
+        """Callers that share *candidates* all avoid an endpoint that has failed for one of them.
+
+        *renews*: the deadlines of its calls are the ends of leases.
+        """
+        self._workers = workers or Workers()
+        self._renews = renews
         self.settings = settings
         self.login = login
         self.candidates = Candidates(settings.endpoints) if candidates is None else candidates
@@ -75,6 +91,7 @@ class Caller:
         """Called when a response has another cluster id than the one before, as after a restore."""
         self._cluster_id = 0
         self._leaderless = Leaderless()
+        self._scout: Scout | None = None
         self._timeouts_count = 0
         """Consecutive attempts to connect that have timed out."""
         self._channels: list[Channel] = []
@@ -98,7 +115,7 @@ class Caller:
 
     def after_fork(self) -> None:
         """Start without connections: they belong to the parent process, as does the thread that may hold the lock."""
-        self._channels, self._present = [], None
+        self._channels, self._present, self._scout = [], None, None
         self._connecting, self.shield = Lock(), Shield()
         if not self.closing.count:
             self.closing = Signal()
@@ -177,7 +194,7 @@ class Caller:
         if step is Next.LOG_IN:
             if self.login.token == line.token:
                 self.login.token = None
-        elif self._stays_after(outcome.message):
+        elif self._waits_for_leader(outcome.message, line.channel.endpoint, deadline_s):
             step, rounds_count = Next.PAUSE, failures_count - 1
         elif step is Next.ASK_ANOTHER or is_interrupted(outcome):
             self.avoid(line, f"{about}: {outcome.message}", is_silent=outcome.code == DEADLINE_EXCEEDED)
@@ -186,8 +203,22 @@ class Caller:
         if step is Next.FAIL or now() >= deadline_s:
             raise error_of(outcome, f"{about} at {line.channel.endpoint}", repeatable=repeatable)
 
-    def _stays_after(self, error_text: str) -> bool:
-        return error_text == NO_LEADER and self._leaderless.stays(now(), jitter())
+    def _waits_for_leader(self, error_text: str, endpoint: Endpoint, deadline_s: float) -> bool:
+        """Return whether the error of *endpoint* belongs to a long outage, in which only a Scout moves the calls."""
+        if error_text != NO_LEADER or not self._leaderless.is_long(now()):
+            return False
+        if self._scout is None or self._scout.is_over:
+            if self._leaderless.should_move(now(), jitter(), deadline_s - now() if self._renews else math.inf):
+                self.candidates.skip(endpoint)  # in case the Scout ends with its event loop
+                self._scout = Scout(self.candidates.after(endpoint), self.settings, self._workers, self.closing)
+        elif (channel := self._scout.take()) is not None:
+            self._retire()
+            self._channels.append(channel)
+            self._present = Line(channel, self.settings, None)
+            if self.closing.count:  # checked afterwards, because close() takes no lock
+                self._retire()
+            report(f"connected to {channel.endpoint} after {endpoint}: {error_text}", is_failure=True)
+        return True
 
     def avoid(self, line: Line, reason: str, *, is_silent: bool = False) -> None:
         """Retire the connection of *line*, and send the next call to the next endpoint.
@@ -290,7 +321,7 @@ class Caller:
             try:
                 line = self._line_to(endpoint, share_s, deadline_s)
             except (WireError, OSError, ValueError) as error:
-                if self._stays_after(str(error)):  # a refused login
+                if self._waits_for_leader(str(error), endpoint, deadline_s):  # a refused login
                     reasons[str(endpoint)] = str(error)
                     return None, True
                 self._retire()

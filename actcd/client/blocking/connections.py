@@ -59,8 +59,9 @@ class Connections(NamedTuple):
             from actcd.client.namespace import KeyNamespace
 
             namespace = KeyNamespace(prefix)
-        workers, calls = Workers(), Caller(settings, login)
-        watches = Caller(settings, login, calls.candidates)
+        workers = Workers()
+        calls = Caller(settings, login, workers=workers)
+        watches = Caller(settings, login, calls.candidates, workers=workers)
         membership = Membership(calls, workers)
 
         def on_connect() -> None:

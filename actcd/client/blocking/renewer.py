@@ -197,7 +197,9 @@ class Renewer:
         """Renew on a further connection.  It sends no PINGs, whose timeout would discard late responses."""
         calls = self._calls
         limits = calls.settings.limits._replace(ping_after_s=math.inf)
-        caller = Caller(calls.settings._replace(limits=limits), calls.login, calls.candidates)
+        caller = Caller(
+            calls.settings._replace(limits=limits), calls.login, calls.candidates, workers=self._workers, renews=True
+        )
         self._callers = [*self._callers, caller]
         if not self.is_closed:  # checked afterwards, because close() takes no lock
             self._workers.start(lambda: self._renew_all(caller), "etcd leases")

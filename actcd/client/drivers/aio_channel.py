@@ -25,6 +25,9 @@ if TYPE_CHECKING:
 
 IDLE_S: Final = 0.1
 """Seconds without a call after which the next one first reads the socket."""
+STALL_CHECK_S: Final = 0.25
+STALL_CHECKS: Final = 12
+"""A stall may show only after the cancellation of a write, so the check is repeated."""
 
 
 class _Waiter(asyncio.Future[None]):
@@ -73,6 +76,7 @@ class Channel:
         self._greeted: asyncio.Future[None] = self._loop.create_future()
         self._leaving: asyncio.Future[None] = self._loop.create_future()
         self._look: asyncio.TimerHandle | None = None
+        self._stall_check: asyncio.TimerHandle | None = None
         self._drain_end: asyncio.TimerHandle | None = None
         self._is_draining = False
         self._resumes_at_once = True
@@ -188,10 +192,14 @@ class Channel:
             self._notify()
             self._flush()
 
-    def reset_if_stalled(self) -> None:
-        """End the connection if its packets are being lost, so that a cancelled write does not arrive later."""
+    def drop_cancelled_write(self, checks_count: int = STALL_CHECKS) -> None:
+        """End the connection if its packets are being lost, so that the write does not arrive later."""
+        if self._stall_check is not None:
+            self._stall_check.cancel()
         if is_stalled(self._socket):
             self._end(STALLED)
+        elif checks_count and not (self.http2.closed or self._loop.is_closed()):
+            self._stall_check = self._loop.call_later(STALL_CHECK_S, self.drop_cancelled_write, checks_count - 1)
 
     def retire(self) -> None:
         """Begin no further calls, and close the connection when its last call has ended."""
@@ -297,7 +305,7 @@ class Channel:
             return
         self._leave()
         self._notify()
-        for timer in (self._look, self._drain_end):
+        for timer in (self._look, self._drain_end, self._stall_check):
             if timer is not None:
                 timer.cancel()
         if not self._greeted.done():

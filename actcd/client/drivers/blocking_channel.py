@@ -197,10 +197,12 @@ class Channel:
         finally:
             self._users.discard(thread)
 
-    def reset_if_stalled(self) -> None:
-        """End the connection if its packets are being lost, so that a cancelled write does not arrive later."""
+    def drop_cancelled_write(self) -> None:
+        """End the connection, so that the write does not arrive later.  Other calls finish, unless packets are lost."""
         if is_stalled(self._socket):
             self.apply(lambda: self._end(STALLED))
+        else:
+            self.retire()
 
     def retire(self) -> None:
         """Begin no further calls, and close the connection when its last call has ended."""

@@ -17,7 +17,7 @@ from actcd.net.accepting import accept_connections, cancel_and_wait
 from actcd.net.dialing import connect_async
 from actcd.net.event_loop import drop_tracebacks
 from actcd.net.lingering_close import unmapped
-from actcd.net.undelivered import reset_at_close
+from actcd.net.undelivered import is_stalled, reset_at_close
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -140,7 +140,10 @@ async def pass_on(here: socket.socket, there: socket.socket) -> None:
     """
     reset_at_close(there)
     async with asyncio.TaskGroup() as both:
-        directions = [both.create_task(_pass_on(here, there)), both.create_task(_pass_on(there, here))]
+        directions = [
+            both.create_task(_pass_on(here, there, has_requests=True)),
+            both.create_task(_pass_on(there, here)),
+        ]
         for direction in directions:
             direction.add_done_callback(lambda done: _stop_unless(done, directions))
     reset_at_close(there, resets=any(map(_has_failed, directions)))
@@ -156,12 +159,14 @@ def _stop_unless(done: asyncio.Task[bool], directions: Sequence[asyncio.Task[boo
             direction.cancel()
 
 
-async def _pass_on(source: socket.socket, sink: socket.socket) -> bool:
+async def _pass_on(source: socket.socket, sink: socket.socket, *, has_requests: bool = False) -> bool:
     """Return whether the direction reached its end without an error."""
     loop = asyncio.get_running_loop()
     try:
         while data := await loop.sock_recv(source, PIECE_BYTES_MAX):
             await loop.sock_sendall(sink, data)
+        if has_requests and is_stalled(sink):  # Go's clients give up a write with an ordinary close
+            return False
         sink.shutdown(socket.SHUT_WR)
     except OSError as error:
         drop_tracebacks(error)

@@ -1,12 +1,13 @@
 """A write that is given up while packets are lost does not arrive when the network is back."""
 
+import asyncio
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
 
-from actcd.client import Client, OutcomeUnknown
+from actcd.client import AsyncClient, Client, OutcomeUnknown
 from actcd.proto.rpc_pb2 import StatusRequest
 from actcd.testing import Node
 from tests.e2e.commands.background import Backgrounds
@@ -42,6 +43,28 @@ def test_a_write_that_times_out_is_dropped(make_client, relay):
     with relay.dropping_packets():
         abandon_a_write(client, relay, 0.1)
     assert client.get("late") is None
+
+
+def test_a_write_that_is_cancelled_early_is_dropped(relay):
+    async def main():
+        async with AsyncClient(relay.endpoint, timeout=40, keepalive_time=1000) as client:
+            await client.get("late")
+            with relay.dropping_packets():
+                with pytest.raises(TimeoutError):
+                    await asyncio.wait_for(client.put("late", VALUE), 0.05)
+                await asyncio.to_thread(wait_for, lambda: not is_on_its_way(relay), 20, "the kernel drops the write")
+            assert await client.get("late") is None
+
+    asyncio.run(main())
+
+
+@pytest.mark.client
+def test_the_gateway_drops_the_write_of_a_client_that_closes_without_a_reset(relay, tmp_path, monkeypatch):
+    monkeypatch.setattr("actcd.client.drivers.blocking_channel.reset_at_close", lambda *_, **__: None)
+    with proxying(proxy_of(actcd(), "gateway"), tmp_path, [relay]) as proxy, Client(proxy.endpoint) as client:
+        client.get("late", timeout=40)
+        with relay.dropping_packets():
+            abandon_a_write(client, relay, 4)
 
 
 @pytest.mark.client

@@ -3,13 +3,15 @@
 import asyncio
 import logging
 import socket
-from contextlib import nullcontext
+from contextlib import closing, nullcontext
 
 import pytest
 
-from actcd.client import AsyncClient, Closed, PermissionDenied, Unavailable
+from actcd.client import AsyncClient, Closed, PermissionDenied
+from actcd.client.leaderless import NO_LEADER
 from actcd.testing import Node
 from tests.e2e.harness import actcd, wait_for
+from tests.e2e.python_client.balancers import Relay
 from tests.e2e.python_client.troubles import Stage
 
 pytestmark = pytest.mark.e2e
@@ -63,29 +65,54 @@ def test_a_cancelled_start_closes_the_cache(monkeypatch):
         asyncio.run(main(f"127.0.0.1:{silent.getsockname()[1]}"))
 
 
-@pytest.mark.parametrize("is_logged_in", [False, pytest.param(True, marks=pytest.mark.client)])
-def test_in_a_long_outage_a_client_keeps_its_connection(is_logged_in, make_client, tmp_path, caplog, monkeypatch):
-    def is_refused(client):
-        with pytest.raises(Unavailable) as raised:
-            client.get("app/a", timeout=0.5)
-        return "no leader" in str(raised.value)
-
-    for name, seconds in {"ELECTION_S": -1000, "STAY_S_MAX": 1000}.items():
-        monkeypatch.setattr(f"actcd.client.leaderless.{name}", seconds)
+@pytest.fixture
+def long_outage(monkeypatch):
+    monkeypatch.setattr("actcd.client.leaderless.ELECTION_S", 0)
+    set_load_wait(monkeypatch, 0)
     monkeypatch.setattr("actcd.client.errors.PAUSE_S_MAX", 0.05)
+
+
+def lose_quorum(stage):
+    stage.cluster.members[1].kill()
+    wait_for(lambda: not stage.member.metric("etcd_server_has_leader"), 40, "no leader")
+
+
+@pytest.mark.parametrize("is_logged_in", [False, pytest.param(True, marks=pytest.mark.client)])
+def test_in_a_long_outage_calls_keep_their_connection_while_another_member_is_silent(
+    is_logged_in, long_outage, make_client, tmp_path, caplog
+):
+    caplog.set_level(logging.INFO, "actcd.client")
     attempts = []
-    with Stage(actcd(), tmp_path, "password", members_count=2) as stage:
+    with (
+        Stage(actcd(), tmp_path, "password", members_count=2) as stage,
+        socket.create_server(("127.0.0.1", 0)) as silent,
+    ):
         stage.start()
-        client = make_client(stage.endpoint, **stage.options, trace=lambda call: nullcontext(attempts.append(call)))
+        caplog.clear()
+        options = {**stage.options, "connect_timeout": 600, "trace": lambda call: nullcontext(attempts.append(call))}
+        client = make_client([stage.endpoint, f"127.0.0.1:{silent.getsockname()[1]}"], ordered=True, **options)
         if is_logged_in:
             client.get("app/a")
-        stage.cluster.members[1].kill()
-        wait_for(lambda: is_refused(stage.root), 40, "no leader")
-        caplog.clear()
-        caplog.set_level(logging.INFO, "actcd.client")
-        registration = client.register("app/a", wait=False, ttl=60)
+        lose_quorum(stage)
+        cache = client.cache(prefix="app/", wait=False)
         wait_for(lambda: len(attempts) > 10, 40, "the client keeps trying")
-        assert caplog.text.count("connected to") <= 1
+        assert caplog.text.count("connected to") == 1
         stage.cluster.restart(stage.cluster.members[1])
-        wait_for(lambda: registration.is_registered, 40, "the key is put")
-        client.close()
+        wait_for(lambda: cache.revision, 40, "the cache is loaded")
+
+
+@pytest.mark.parametrize("is_balanced", [False, True])
+def test_in_a_long_outage_calls_still_find_a_member_with_a_leader(is_balanced, long_outage, make_client):
+    with Node() as lonely, Node(data={"a": "b"}) as healthy, closing(Relay(lonely)) as relay:
+        others = [] if is_balanced else [healthy.endpoint]
+        client = make_client([relay.endpoint, *others], ordered=True, timeout=40)
+        assert client.get("a") is None
+        relay.target = healthy if is_balanced else lonely
+        with lonely.refuse("Range", "UNAVAILABLE", message=NO_LEADER):
+            assert client.get("a").text == "b"
+
+
+@pytest.mark.parametrize(("key", "ttl"), [("", 10), ("a", None), ("a", "10")])
+def test_wrong_arguments_are_raised_at_once(key, ttl, make_client):
+    with pytest.raises((TypeError, ValueError)):
+        make_client("unix:///nowhere").register(key, ttl=ttl, wait=False)

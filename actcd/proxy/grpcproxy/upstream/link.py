@@ -35,8 +35,6 @@ class Link:
         self.staying: Final[set[Call]] = set()
         """Running watches with a token.  `leave` skips them, because another member would reject an expired token."""
         self._version: str | None = None
-        self._has_abandoned_write = False
-        """Whether a write has failed since the last response.  A stall may show only at the next health check."""
 
     @property
     def is_receiving(self) -> bool:
@@ -82,9 +80,8 @@ class Link:
             return DEADLINE_EXCEEDED
         finally:
             await self.end(call, is_answered=answer is not None)
-            self._has_abandoned_write = answer is None and (self._has_abandoned_write or method not in REPEATABLE)
-            if self._has_abandoned_write:
-                self.channel.reset_if_stalled()
+            if answer is None and call.outcome is CANCELLED and method not in REPEATABLE:
+                self.channel.drop_cancelled_write()
         if answer is not None:
             return answer
         outcome = outcome_of(call)

@@ -1,0 +1,58 @@
+# Made by tools/genclient.py of client/aio/scout.py: change that one.
+"""Connects to the next member in the background, while calls go on asking one that has no leader.
+
+Otherwise they would wait for the timeouts of dead machines, and notice late that their member has a leader again.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from actcd.client.drivers.blocking import Channel
+from actcd.client.leaderless import GAP_S_MAX
+from actcd.client.outcome import WireError
+
+if TYPE_CHECKING:
+    from actcd.client.blocking.workers import Workers
+    from actcd.client.drivers.blocking import Signal
+    from actcd.client.endpoints import Endpoint
+    from actcd.client.settings import Settings
+
+
+class Scout:
+    """One search for the first of *endpoints* that answers."""
+
+    def __init__(self, endpoints: list[Endpoint], settings: Settings, workers: Workers, closing: Signal) -> None:
+        self._found: list[Channel] = []
+        self._is_taken = False
+        self._worker = workers.start(lambda: self._search(endpoints, settings, closing), "etcd next member")
+
+    @property
+    def is_over(self) -> bool:
+        return self._is_taken or not self._worker.is_running
+
+    def take(self) -> Channel | None:
+        """Return the new connection, to only one thread."""
+        with suppress(IndexError):
+            channel, self._is_taken = self._found.pop(), True
+            return channel
+        return None
+
+    def _search(self, endpoints: list[Endpoint], settings: Settings, closing: Signal) -> None:
+        for endpoint in endpoints:
+            if closing.count:
+                return
+            with suppress(WireError, OSError, ValueError):
+                context, timeout_s = settings.context(endpoint), settings.connect_timeout_s
+                channel = Channel.connect(endpoint, context, settings.limits, timeout_s, settings.proxies)
+                self._offer(channel, closing)
+                return
+
+    def _offer(self, channel: Channel, closing: Signal) -> None:
+        self._found.append(channel)
+        try:
+            closing.wait(0, GAP_S_MAX)  # the next refused call takes it, or else the outage is over
+        finally:
+            if self.take() is not None:
+                channel.close()
