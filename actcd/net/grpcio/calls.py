@@ -1,11 +1,15 @@
 """Adapts grpcio's calls to the interfaces of net/rpc.py.
 
 One object per call.  It starts batches of operations, and its methods are their tags.
+
+The responses of streams, and large ones of unary calls, pass through grpcio in *envelopes*: messages whose contents
+together form the body of the response.  The relay removes the prefix that grpcio gives to each envelope.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.net import supervision
@@ -32,6 +36,10 @@ if TYPE_CHECKING:
 
 WRITES_A_TURN: Final = 32
 """Streams that write in one turn.  The others collect messages meanwhile; more writes would delay new calls."""
+ENVELOPE_BYTES: Final = 128 << 10
+ENVELOPES_MAX: Final = 16
+"""A larger write is cut into envelopes, because grpcio keeps a second copy of each.  They grow rather than exceed this
+number, because each takes turns of the loop."""
 
 
 class ListenerState:
@@ -63,7 +71,7 @@ class GrpcioCall:
         self.method, self.metadata, self.tally = stream.request.path, stream.request.metadata(), stream.request.tally
         self.peer, self.common_name = stream.relay.caller
         self.deadline_s = stream.deadline_s
-        self.done = self._is_followed = False
+        self.done = self._is_followed = self._has_headers = False
         self._relay = stream.relay
         self._stream = stream
         self._call: Call | None = call
@@ -81,6 +89,23 @@ class GrpcioCall:
     def _start(self, operations: tuple[object, ...], then: Callable[[BatchOperationEvent], None]) -> None:
         if self._call is not None:
             self._shared.events.expect(self._call.start_server_batch(operations, then))
+
+    def _send(self, operation: object, then: Callable[[BatchOperationEvent], None]) -> None:
+        self._start((operation,) if self._has_headers else (send_headers(None, 0), operation), then)
+        self._has_headers = True
+
+    def _send_envelopes(self, data: bytes, prefix: bytes = b"", at: int = 0) -> None:
+        """Send *prefix*, and *data* from *at* on.  Then call `_written`."""
+        end = at + max(ENVELOPE_BYTES, len(data) // ENVELOPES_MAX + 1)
+        operation = send_message(prefix + data[at:end], 0)
+        self._send(operation, self._written if end >= len(data) else partial(self._send_rest, data, end))
+
+    def _send_rest(self, data: bytes, at: int, event: BatchOperationEvent) -> None:
+        if event.success:
+            self._send_envelopes(data, at=at)
+
+    def _written(self, event: BatchOperationEvent) -> None:
+        raise NotImplementedError
 
     def _end(self, status: Status) -> bool:
         """Mark the call as ended; return whether this is its first end."""
@@ -149,7 +174,16 @@ class GrpcioUnary(GrpcioCall):
             self.tally.sent_bytes += len(message)
             self._counted_bytes = min(len(message), COUNTED_BYTES_MAX)
             self._relay.count_queued(self._counted_bytes)
-            self.follow((send_headers(None, 0), send_message(message, 0), send_status(None, 0, b"", 0)))
+            if len(message) <= ENVELOPE_BYTES:
+                self.follow((send_headers(None, 0), send_message(message, 0), send_status(None, 0, b"", 0)))
+            else:
+                self._stream.has_envelopes = True
+                self.follow()
+                self._send_envelopes(message, MESSAGE_PREFIX.pack(0, len(message)))
+
+    def _written(self, event: BatchOperationEvent) -> None:
+        if event.success:
+            self._send(_status(OK), ignore)
 
     def fail(self, status: Status) -> None:
         if self._end(status):
@@ -182,8 +216,7 @@ class GrpcioUnary(GrpcioCall):
 class GrpcioStream(GrpcioCall):
     """A streaming call in flight.  grpcio allows one read and one write at a time.
 
-    A write is expensive, so it takes all waiting messages, each with its prefix, as one *envelope*.  The relay removes
-    the prefix that grpcio gives to the envelope.
+    A write is expensive, so it takes all waiting messages, each with its prefix.
     """
 
     unsent_bytes = 0
@@ -191,7 +224,6 @@ class GrpcioStream(GrpcioCall):
     _is_paused = False
     _is_writing = False
     _writing_bytes = 0
-    _has_headers = False
     _held: BatchOperationEvent | None = None
     """The read that has completed during a pause."""
 
@@ -256,10 +288,10 @@ class GrpcioStream(GrpcioCall):
     def write_now(self) -> None:
         """Send the waiting messages, or else the status."""
         queue, self._queue, self._writing_bytes = self._queue, [], self.unsent_bytes
-        operation = send_message(b"".join(queue), 0) if queue else _status(self._final)
-        then = self._written if queue else ignore
-        self._start((operation,) if self._has_headers else (send_headers(None, 0), operation), then)
-        self._has_headers = True
+        if queue:
+            self._send_envelopes(b"".join(queue))
+        else:
+            self._send(_status(self._final), ignore)
 
     def _written(self, event: BatchOperationEvent) -> None:
         if self._call is None or not event.success:

@@ -43,6 +43,7 @@ class RelayedStream(Http2Stream):
         self.link_id = 0
         self.link_window_delta = 0
         """The window for the request, minus the link's initial one."""
+        self.has_envelopes = request.unary is None
         self._timeout_s = timeout_s
         self._input: list[bytes] = []
         self._prefix = self._envelope_prefix = b""
@@ -114,7 +115,7 @@ class RelayedStream(Http2Stream):
 
     def pass_data(self, payload: bytes) -> None:
         self._ungranted_bytes += len(payload)
-        if self.request.unary is None:
+        if self.has_envelopes:
             self._send_contents(self._envelope_prefix + payload)
         else:
             self.send_data(payload)
@@ -122,7 +123,7 @@ class RelayedStream(Http2Stream):
             self.drained()
 
     def _send_contents(self, data: bytes) -> None:
-        """Send *data* without the prefixes of envelopes (GrpcioStream)."""
+        """Send *data* without the prefixes of envelopes (calls.py)."""
         at = 0
         while True:
             if size_bytes := min(self._envelope_bytes_left, len(data) - at):

@@ -12,6 +12,7 @@ import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from queue import SimpleQueue
+from random import Random
 from typing import TYPE_CHECKING, Any
 
 import grpc
@@ -54,10 +55,10 @@ def channel(engine: Engine) -> Iterator[grpc.Channel]:
         yield opened
 
 
-@pytest.mark.parametrize("size", [0, 1, 16_378, 16_379, 70_000, 2_000_000])
+@pytest.mark.parametrize("size", [0, 1, 16_378, 16_379, 70_000, 131_072, 131_073, 262_144, 2_000_000])
 def test_a_unary_call_returns_its_message(channel: grpc.Channel, size: int) -> None:
-    """A unary call returns its message unchanged, with sizes below, at and above every frame and window size."""
-    message = bytes(range(256)) * (size // 256) + bytes(size % 256)
+    """A unary call returns its message unchanged, with sizes below, at and above those of frames and envelopes."""
+    message = Random(size).randbytes(size)
     assert unary_unary(channel, "Echo")(message, timeout=WAIT_S) == message
 
 
