@@ -143,5 +143,6 @@ class TutorialCluster(ExitStack):
 
     def foreign_files(self):
         """Return the files in the service's folder that belong to another account."""
-        found = subprocess.run(["find", self.home, "!", "-uid", str(SERVICE)], capture_output=True, check=False)
+        is_foreign = "-uid", f"-{SERVICE}", "-o", "-uid", f"+{SERVICE}"  # "! -uid" also finds a file that has just gone
+        found = subprocess.run(["find", self.home, *is_foreign], capture_output=True, check=False)
         return found.stdout.decode().splitlines()
