@@ -40,6 +40,8 @@ ENVELOPE_BYTES: Final = 128 << 10
 ENVELOPES_MAX: Final = 16
 """A larger write is cut into envelopes, because grpcio keeps a second copy of each.  They grow rather than exceed this
 number, because each takes turns of the loop."""
+UNCUT_BYTES_MAX: Final = 4 << 20
+"""Unary responses pass whole, which is faster, while their connection has no more than this queued."""
 
 
 class ListenerState:
@@ -174,7 +176,7 @@ class GrpcioUnary(GrpcioCall):
             self.tally.sent_bytes += len(message)
             self._counted_bytes = min(len(message), COUNTED_BYTES_MAX)
             self._relay.count_queued(self._counted_bytes)
-            if len(message) <= ENVELOPE_BYTES:
+            if len(message) <= ENVELOPE_BYTES or self._relay.queued_bytes <= UNCUT_BYTES_MAX:
                 self.follow((send_headers(None, 0), send_message(message, 0), send_status(None, 0, b"", 0)))
             else:
                 self._stream.has_envelopes = True

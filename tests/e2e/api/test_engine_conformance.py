@@ -56,9 +56,11 @@ def channel(engine: Engine) -> Iterator[grpc.Channel]:
 
 
 @pytest.mark.parametrize("size", [0, 1, 16_378, 16_379, 70_000, 131_072, 131_073, 262_144, 2_000_000])
-def test_a_unary_call_returns_its_message(channel: grpc.Channel, size: int) -> None:
+def test_a_unary_call_returns_its_message(channel: grpc.Channel, size: int, monkeypatch) -> None:
     """A unary call returns its message unchanged, with sizes below, at and above those of frames and envelopes."""
     message = Random(size).randbytes(size)
+    assert unary_unary(channel, "Echo")(message, timeout=WAIT_S) == message
+    monkeypatch.setattr("actcd.net.grpcio.calls.UNCUT_BYTES_MAX", 0)
     assert unary_unary(channel, "Echo")(message, timeout=WAIT_S) == message
 
 

@@ -11,11 +11,13 @@ from tempfile import TemporaryDirectory
 import hpack
 import pytest
 
+from actcd.daemon.embed import StartError
 from actcd.net.grpcio.admission import Admission
 from actcd.net.grpcio.link import Link
 from actcd.net.grpcio.relayed_stream import RESPONSE_WINDOW_BYTES, RelayedStream
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import DATA, END_STREAM, HEADERS, ErrorCode, frame
+from actcd.testing import Node
 from tests.e2e.api.echo_engine import WAIT_S, Engine, eventually, stream_stream, unary_unary
 
 pytestmark = pytest.mark.e2e
@@ -281,3 +283,9 @@ def test_messages_and_envelopes_may_be_split_anywhere(engine, monkeypatch, piece
     with engine.channel(default_compression_algorithm=2) as channel:
         assert list(stream_stream(channel, "Bidi")(iter(messages), timeout=WAIT_S)) == messages
         assert list(stream_stream(channel, "Count")(iter([b"[50, 99]"]), timeout=WAIT_S)) == [bytes(99)] * 50
+
+
+def test_a_member_without_a_place_for_the_socket_names_the_cause(monkeypatch):
+    monkeypatch.setattr("actcd.net.grpcio.address._NAME", "missing/grpcio")
+    with pytest.raises(StartError, match="grpcio cannot create its private socket: cannot bind a socket in"):
+        Node(settings={"engine": "grpcio"}).start()
