@@ -19,7 +19,7 @@ ENDS_A_TURN: Final = 32
 
 
 def new_selector() -> selectors.BaseSelector:
-    """Return that selector, or the usual one where epoll is missing: on macOS, and under gevent."""
+    """Return a pacing selector, or the default one where epoll is missing: on macOS, and under gevent."""
     if sys.platform == "linux" and hasattr(select, "epoll"):
         return _PacingSelector()
     return selectors.DefaultSelector()
@@ -35,7 +35,7 @@ if sys.platform == "linux" and hasattr(select, "epoll"):
         def __init__(self) -> None:
             super().__init__()
             self._muted: OrderedDict[int, selectors.SelectorKey] = OrderedDict()
-            """Oldest first.  The key tells a muted socket from a new one with the same descriptor."""
+            """Oldest first.  The key distinguishes a muted socket from a new one with the same descriptor."""
 
         def select(self, timeout: float | None = None) -> Events:
             if self._muted:

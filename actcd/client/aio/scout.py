@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from actcd.client.drivers.aio import Channel
-from actcd.client.leaderless import GAP_S_MAX
+from actcd.client.leaderless import GAP_S_MAX, STAY_S_MAX
 from actcd.client.outcome import WireError
 
 if TYPE_CHECKING:
@@ -39,11 +39,12 @@ class Scout:
         return None
 
     async def _search(self, endpoints: list[Endpoint], settings: Settings, closing: Signal) -> None:
+        timeout_s = min(settings.connect_timeout_s or STAY_S_MAX, STAY_S_MAX)  # close() waits for an attempt
         for endpoint in endpoints:
             if closing.count:
                 return
             with suppress(WireError, OSError, ValueError):
-                context, timeout_s = settings.context(endpoint), settings.connect_timeout_s
+                context = settings.context(endpoint)
                 channel = await Channel.connect(endpoint, context, settings.limits, timeout_s, settings.proxies)
                 await self._offer(channel, closing)
                 return

@@ -198,7 +198,10 @@ class Channel:
             self._users.discard(thread)
 
     def drop_cancelled_write(self) -> None:
-        """End the connection, so that the write does not arrive later.  Other calls finish, unless packets are lost."""
+        """End the connection, so that the write does not arrive later.  Other calls finish, unless packets are lost.
+
+        A healthy connection ends, too, because no thread would notice a later stall.
+        """
         if is_stalled(self._socket):
             self.apply(lambda: self._end(STALLED))
         else:
