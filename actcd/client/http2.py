@@ -88,7 +88,7 @@ class Connection:
         self.closed = ""
         """Why the connection is closed; empty while it is not."""
         self.has_given_up = False
-        """Whether a call was cancelled or lost.  Its request may still be on the way."""
+        """Whether the handshake or a call was cancelled or lost.  Its bytes may still be on the way."""
         self.output: list[bytes] = []
         """Frames to be sent."""
         self._rest = b""

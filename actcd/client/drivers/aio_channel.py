@@ -106,6 +106,7 @@ class Channel:
                 await channel._greeted
         except BaseException as error:
             if channel is not None:
+                channel.http2.has_given_up = True
                 await channel.close()
                 channel._greeted = channel._leaving  # done, too, but without the error, which refers to the channel
                 if isinstance(error, TimeoutError):

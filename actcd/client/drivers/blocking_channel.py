@@ -97,6 +97,7 @@ class Channel:
         try:
             channel._greet(deadline_s)
         except BaseException:
+            channel.http2.has_given_up = True
             channel.close()
             raise
         return channel

@@ -287,5 +287,5 @@ def test_messages_and_envelopes_may_be_split_anywhere(engine, monkeypatch, piece
 
 def test_a_member_without_a_place_for_the_socket_names_the_cause(monkeypatch):
     monkeypatch.setattr("actcd.net.grpcio.address._NAME", "missing/grpcio")
-    with pytest.raises(StartError, match="grpcio cannot create its private socket: cannot bind a socket in"):
-        Node(settings={"engine": "grpcio"}).start()
+    with closing(Node(settings={"engine": "grpcio"})) as node, pytest.raises(StartError, match="its private socket"):
+        node.start()

@@ -225,6 +225,7 @@ def test_a_start_loads_only_the_client() -> None:
     light = {
         "actcd.core.secret",
         "actcd.net.keep_alive",
+        "actcd.net.undelivered",
         "actcd.core",
         "actcd.core.printable",
         "actcd.core.sizes",
