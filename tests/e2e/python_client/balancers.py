@@ -1,11 +1,9 @@
 """Load balancers in front of members: nginx and HAProxy with their default limits, and a TCP relay with faults."""
 
-import ctypes
 import os
 import select
 import shutil
 import socket
-import struct
 import subprocess
 import threading
 import time
@@ -17,7 +15,7 @@ import pytest
 
 from tests.e2e.harness import reserve_port, wait_for
 
-SO_ATTACH_FILTER, SO_DETACH_FILTER, BPF_RET = 26, 27, 6
+IP_MINTTL = 21
 
 
 def _nginx(folder, port, targets, idle_s):
@@ -99,15 +97,13 @@ class Relay:
     @contextmanager
     def dropping_packets(self):
         """The kernel ignores all packets of clients, as in an outage of the network. Needs Linux, but not root."""
-        drop_all = ctypes.create_string_buffer(struct.pack("HBBI", BPF_RET, 0, 0, 0))
-        self._set_option(SO_ATTACH_FILTER, struct.pack("HP", 1, ctypes.addressof(drop_all)))
+        self._require_ttl(255)
         yield
-        self._set_option(SO_DETACH_FILTER, 0)
+        self._require_ttl(0)
 
-    def _set_option(self, option, value):
+    def _require_ttl(self, hops_count):
         for each in (self._listener, *self._partners.copy().keys() - self._fars):
-            with suppress(FileNotFoundError):  # it has no filter
-                each.setsockopt(socket.SOL_SOCKET, option, value)
+            each.setsockopt(socket.IPPROTO_IP, IP_MINTTL, hops_count)
 
     def undelivered(self):
         """The bytes that the kernel still tries to deliver for each client's socket, and whether that is closed."""
