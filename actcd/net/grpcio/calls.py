@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 WRITES_A_TURN: Final = 32
 """Streams that write in one turn.  The others collect messages meanwhile; more writes would delay new calls."""
-ENVELOPE_BYTES: Final = 128 << 10
+ENVELOPE_BYTES: Final = 64 << 10
 ENVELOPES_MAX: Final = 16
 """A larger write is cut into envelopes, because grpcio keeps a second copy of each.  They grow rather than exceed this
 number, because each takes turns of the loop."""
