@@ -227,7 +227,8 @@ def test_objects_outlast_a_passing_fault(program, fault, login, make_client, tmp
 
 ETCDCTL_MAY_FAIL = {
     troubles.no_leader: ("a_watch",),
-    troubles.hung_follower: ("a_lock", "a_waiting_lock", "a_leader"),  # the release may go to that member
+    # A release may go to that member, and so may the login before a watch resumes.
+    troubles.hung_follower: ("a_lock", "a_waiting_lock", "a_leader", "a_watch", "a_listener", "a_mirror_from_it"),
 }
 """The rows that the control may fail, by fault. Any fault that interrupts a write also ends its mirror."""
 
