@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import sys
 from functools import lru_cache
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from logging import Logger
+
+WARNINGS_MAX: Final = 100
+"""Distinct warnings after which those of final slashes end, because a program may really have many such keys."""
 
 
 def logger() -> Logger:
@@ -30,8 +33,8 @@ def warn_once(text: str) -> None:
 
 
 def warn_of_slash(verb: str, key: bytes, end: bytes = b"") -> None:
-    """Warn of a single key that looks like a prefix.  The limit is for programs that really have many such keys."""
-    if not end and key.endswith(b"/") and warn_once.cache_info().currsize < 100:
+    """Warn of a single key that looks like a prefix."""
+    if not end and key.endswith(b"/") and warn_once.cache_info().currsize < WARNINGS_MAX:
         name = key.decode(errors="backslashreplace")
         warn_once(f"{verb}({name!r}) concerns only this one key; for the keys below it, use prefix={name!r}")
 

@@ -207,14 +207,19 @@ def result_of(txn: Txn, response: rpc.TxnResponse, revision: int = 0) -> TxnResu
     """Convert the *response* to *txn* to its result.  A nested one has the *revision* of the outer one."""
     done, revision = txn.then if response.succeeded else txn.otherwise, revision or response.header.revision
     results = [_result(operation, answer, revision) for operation, answer in zip(done, response.responses, strict=True)]
-    for compare in map(compare_of, txn.when):
-        # The response does not show whether a compared key exists.  One that an operation names is meant as a key.
-        if compare.key.endswith(b"/") and not _names(txn, compare.key):
-            warn_of_slash("Key", compare.key, compare.range_end)
+    _warn_of_compared_prefixes(txn)
     return TxnResult(response.succeeded, revision, results)
 
 
-def _names(txn: Txn, key: bytes) -> bool:
+def _warn_of_compared_prefixes(txn: Txn) -> None:
+    """Warn of the conditions' keys that were probably meant as prefixes."""
+    for compare in map(compare_of, txn.when):
+        # The response does not show whether a compared key exists.  If an operation also uses it, it is no prefix.
+        if compare.key.endswith(b"/") and not _has_operation_on(txn, compare.key):
+            warn_of_slash("Key", compare.key, compare.range_end)
+
+
+def _has_operation_on(txn: Txn, key: bytes) -> bool:
     return any(encode(getattr(each, "key", None) or b"") == key for each in (*txn.then, *txn.otherwise))
 
 
