@@ -106,7 +106,7 @@ class Candidates:
         return list(self.all)
 
     def after(self, endpoint: Endpoint) -> list[Endpoint]:
-        """Return all, in the order that ends with *endpoint*."""
+        """Return all endpoints, rotated so that *endpoint* is the last."""
         endpoints = self.all
         first = endpoints.index(endpoint) + 1 if endpoint in endpoints else 0
         return endpoints[first:] + endpoints[:first]

@@ -1,6 +1,6 @@
 """How long a connection stays at a member without a leader.  Pure.
 
-At first it leaves at once, because the other members probably have one.  The longer none has, the longer it stays.
+Early in an outage it leaves at once, because another member probably has a leader.  Later stays grow with the outage.
 Otherwise the handshakes of all clients would flood the members that are left.
 """
 
@@ -13,6 +13,7 @@ NO_LEADER: Final = "etcdserver: no leader"
 ELECTION_S: Final = 3.0
 """The first seconds of an outage, in which no connection stays."""
 STAY_S_MAX: Final = 15.0
+"""The longest stay, in seconds.  It keeps a client's three connections below 0.3 handshakes per second."""
 GAP_S_MAX: Final = 5.0
 """Seconds without a refusal after which the outage is over."""
 
@@ -33,7 +34,7 @@ class Leaderless:
     def should_move(self, now_s: float, jitter: float, left_s: float = math.inf) -> bool:
         """Return whether it is time for the next member, and if so, begin the next stay.
 
-        *jitter* is a factor on its length.  It takes only a part of *left_s*, the remaining time of a lease.
+        The stay is multiplied by *jitter*, and is at most a quarter of *left_s*, the remaining time of a lease.
         """
         if now_s < self._moves_s:
             return False

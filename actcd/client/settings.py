@@ -72,7 +72,7 @@ class Settings(NamedTuple):
     sync_interval_s: float = 0.0
     proxies: Proxies = DIRECT
     has_ambient_endpoints: bool = False
-    """Whether the endpoints are the default or the environment's, from a time without a fixture."""
+    """Whether the client was created without endpoints while no fixture had set ETCD_ENDPOINTS."""
     unread_variables: tuple[str, ...] = ()
     """etcdctl's variables that name TLS files which this client lacks."""
 

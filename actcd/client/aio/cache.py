@@ -40,7 +40,7 @@ CHECK_S: Final = 0.05
 RESUME_S: Final = 2.0
 """Seconds that the program waits for a load in the background: after a fork, and with ``wait=False``."""
 HELD_S_MAX: Final = 5.0
-"""Seconds for which callbacks may keep a cache from catching up, before it is no longer current."""
+"""Maximum seconds of callbacks without catching up.  Beyond it, `is_current` is false."""
 BACKLOG_CHECK_S: Final = 0.1
 """Seconds of callbacks after which the cache checks whether it has caught up."""
 
@@ -92,7 +92,7 @@ class AsyncCache(Startable, Mapping[str, Item]):
         self._held_s = 0.0
         """The time of finished callbacks since the cache last had no backlog."""
         self._stale_from_s = math.inf
-        """When the running callbacks bring that time to HELD_S_MAX."""
+        """The time at which the running callbacks exceed HELD_S_MAX; infinite if none runs."""
         if self._applying:
             self._apply(self._applying)
 

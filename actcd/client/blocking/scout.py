@@ -33,7 +33,7 @@ class Scout:
         return self._is_taken or not self._worker.is_running
 
     def take(self) -> Channel | None:
-        """Return the new connection, to only one thread."""
+        """Return the new connection; None if it is not ready, or was already taken."""
         with suppress(IndexError):
             channel, self._is_taken = self._found.pop(), True
             return channel

@@ -27,7 +27,7 @@ IDLE_S: Final = 0.1
 """Seconds without a call after which the next one first reads the socket."""
 STALL_CHECK_S: Final = 0.25
 STALL_CHECKS: Final = 12
-"""A stall may show only after the cancellation of a write, so the check is repeated."""
+"""Interval and number of the checks after a cancelled write.  A stall shows only after two retransmissions."""
 
 
 class _Waiter(asyncio.Future[None]):

@@ -84,7 +84,7 @@ class Instance:
             return response.getheader("X-Worker"), response.status, response.read()
 
     def wait_for(self, path, status, body):
-        """Wait until both workers give this answer, and return their ids.  None may fail meanwhile."""
+        """Wait until both workers give this answer, and return their ids.  No response may have the status 500."""
         workers = set()
 
         def both_have_answered():

@@ -197,7 +197,7 @@ class LeasingKv(Forwarder):
 
         def end(outcome: Outcome) -> None:
             spoiled = self._acquiring.pop(key)
-            if isinstance(outcome, Status) and outcome.code == Code.NOT_FOUND:  # the lease has ended meanwhile
+            if isinstance(outcome, Status) and outcome.code == Code.NOT_FOUND:  # the proxy's lease has ended
                 self._ask(call, RANGE, request.SerializeToString(), then)
                 return
             answer = self._txn_answer(outcome, then)
