@@ -251,11 +251,10 @@ fuzz-wire: $(VENV)/dev.stamp ## EXAMPLES random inputs for HTTP/2, HTTP/1.1 and 
 
 ## Measuring
 
-# Takes two minutes, without servers or simulations. TESTS=tests/unit/wal measures other tests.
-TESTS ?= $(addprefix tests/,unit/core unit/wal unit/storage unit/net/tls contracts raft_scripts fuzz properties/test_wal_*.py properties/test_write_scheduler.py)
-coverage: $(VENV)/dev.stamp ## the branches of core/, wal/, storage/ and net/tls/ that their tests do not reach
-	ACTCD_PURE=1 $(BIN)/coverage run --branch --source=actcd/core,wal,actcd/storage,actcd/net/tls -m pytest -q --suite=fast $(TESTS)
-	$(BIN)/coverage report --show-missing --skip-covered
+# Needs Python 3.13 or later. Runs add up until the source changes: make coverage TARGETS=test-disks SCENARIOS=cert.
+TARGETS ?= fast test-e2e
+coverage: $(VENV)/dev.stamp ## the handlers, functions and statements that no test, server or command of CI executes
+	MAKE='$(MAKE)' $(BIN)/python -m tools.coverage $(TARGETS)
 
 # make bench ROWS='put|txn' measures some rows, ROWS=. all rows (an hour). PROGRAMS=actcd,threads,etcd adds a column
 # for `dispatcher: threads`.
