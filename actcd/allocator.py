@@ -1,4 +1,4 @@
-"""Keeps glibc and Python from holding memory that is no longer used.  Each function concerns the whole process."""
+"""Keeps glibc from holding memory that is no longer used.  Each function concerns the whole process."""
 
 from __future__ import annotations
 
@@ -21,12 +21,3 @@ def share_one_heap() -> None:
     """Create no further heaps for threads.  Each could keep up to 64 MiB at its end, despite `return_free_memory`."""
     if _IS_GLIBC:
         _LIBRARY.mallopt(_M_ARENA_MAX, 1)
-
-
-def avoid_immortal_strings() -> None:
-    """Turn `sys.intern` off if its strings are never freed, as in early releases of Python 3.12.
-
-    pathlib interns the name of each file, and an archive in a folder gets new files every second.
-    """
-    if sys.getrefcount(sys.intern(repr(object()))) > sys.getrefcount(repr(object())):
-        vars(sys)["intern"] = str

@@ -24,6 +24,7 @@ from actcd.archive.errors import ArchiveError, Denied, MissingPackages, NoSuchOb
 from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.format.segment import Segment
 from actcd.files.owners import as_owner, make_folder, model_for
+from actcd.files.paths import file_in
 from actcd.files.replace import replacing
 from actcd.files.unfinished import PART, Unfinished, tidy
 from actcd.override import override
@@ -289,22 +290,22 @@ class Folder(Objects):
                 for name in names:
                     if below + name > after and not name.endswith(PART):
                         with suppress(FileNotFoundError):  # deleted since the listing
-                            found.append((below + name, Path(place, name).stat().st_size))
+                            found.append((below + name, file_in(Path(place), name).stat().st_size))
         return found
 
     @override
     def size(self, path: str) -> int:
         with self._errors(path):
-            return (self._folder / path).stat().st_size
+            return file_in(self._folder, path).stat().st_size
 
     @override
     def get(self, path: str) -> bytes:
         with self._errors(path):
-            return (self._folder / path).read_bytes()
+            return file_in(self._folder, path).read_bytes()
 
     @override
     def get_range(self, path: str, start: int, size_bytes: int) -> bytes:
-        with self._errors(path), (self._folder / path).open("rb") as file:
+        with self._errors(path), file_in(self._folder, path).open("rb") as file:
             file.seek(start)
             return file.read(size_bytes)
 
@@ -333,18 +334,18 @@ class Folder(Objects):
     def delete(self, paths: Iterable[str]) -> None:
         for path in paths:
             with self._errors(path):
-                (self._folder / path).unlink(missing_ok=True)
+                file_in(self._folder, path).unlink(missing_ok=True)
 
     def _write(self, path: str, data: bytes | ScratchFile, rename: Callable[[Path, Path], None] | None = None) -> None:
         """Write a file durably."""
-        target = self._folder / path
+        target = file_in(self._folder, path)
         with self._errors(path):
             model = model_for(self._folder / IDENTITY) if self._for_service else None
             make_folder(target.parent, model, 0o777)
             with (
                 as_owner(model, target.parent) as folder,
                 Unfinished(folder, tidies=False) as part,
-                replacing(folder / target.name, part=part, rename=rename) as file,
+                replacing(file_in(folder, target.name), part=part, rename=rename) as file,
             ):
                 self._tidy_if_due()
                 shutil.copyfileobj(BytesIO(data) if isinstance(data, bytes) else _rewound(data), file, 1 << 20)

@@ -8,7 +8,7 @@ from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from actcd.allocator import avoid_immortal_strings, return_free_memory, share_one_heap
+from actcd.allocator import return_free_memory, share_one_heap
 from actcd.archive.format.encryption import Recipients
 from actcd.archive.format.layout import codecs
 from actcd.archive.writing.jobs.host import ThreadHost
@@ -53,7 +53,6 @@ class Recording:
     ) -> None:
         """Prepare it. Raises ArchiveError if a package is missing, or a public key is invalid."""
         share_one_heap()
-        avoid_immortal_strings()
         self._trimmed_s = time.monotonic()
         codecs()
         recipients = Recipients(options.encrypt_to) if options.encrypt_to else None

@@ -40,12 +40,24 @@ def job():
     wait_for(lambda: used_bytes() < before + (10 << 20), 20, "the return of the memory")
 """
 IMMORTAL_NAMES = """
-interned = {}
-sys.intern = lambda text: interned.setdefault(text, text)
+interned = set()
+
+def intern(text):
+    if sys._getframe(2).f_code.co_name != "with_name":  # which interns only on Python 3.11
+        interned.add(text)
+    return text
+
+def use(name):
+    objects.put(f"0001/{name}.seg", b"x")
+    objects.put_new(f"0001/{name}.json", b"x")
+    for path, _ in objects.list("0001"):
+        objects.get(path), objects.get_range(path, 0, objects.size(path)), objects.delete([path])
 
 def job():
-    objects.put("new.seg", b"")
-    assert "new.seg" not in interned
+    use("first")
+    sys.intern = intern
+    use("second")
+    assert not [each for each in interned.copy() if "second" in each or ".part" in each], interned
 """
 
 
