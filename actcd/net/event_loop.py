@@ -56,7 +56,7 @@ class TlsProtocol(sslproto.SSLProtocol):
     def _do_shutdown(self) -> None:
         # Input during a close, such as a ping, would be an error, at which asyncio drops the unsent output.
         with suppress(SSLError):
-            while vars(self)["_sslobj"].read(self.max_size):
+            while self._sslobj.read(self.max_size):  # type: ignore[attr-defined]
                 pass
         super()._do_shutdown()  # type: ignore[misc]
 
@@ -79,4 +79,4 @@ class EventLoop(asyncio.SelectorEventLoop):
         for_tls = {name: options.pop(name) for name in list(options) if name.startswith(("server_", "ssl_"))}
         tls = TlsProtocol(self, *arguments, **for_tls)
         _Transport(self, connected, tls, **options)
-        return vars(tls)["_app_transport"]
+        return tls._app_transport  # noqa: SLF001

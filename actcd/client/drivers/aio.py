@@ -88,7 +88,7 @@ def coroutine_function(function: F) -> F:
     if sys.version_info >= (3, 12):
         inspect.markcoroutinefunction(function)
     else:
-        vars(function)["_is_coroutine"] = vars(asyncio.coroutines)["_is_coroutine"]
+        function._is_coroutine = asyncio.coroutines._is_coroutine  # type: ignore[attr-defined]  # noqa: SLF001
     return function
 
 

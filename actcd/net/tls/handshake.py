@@ -183,10 +183,10 @@ class HandshakeConnection(SharedBufferProtocol):
             ended,
             server_side=True,
         )
-        vars(tls)["_sslobj"].send = transport.write
+        tls._sslobj.send = transport.write  # type: ignore[attr-defined]  # noqa: SLF001
         # asyncio gives each connection a read buffer of 256 KiB, which it empties immediately after each read.
         shared = self._server.hurried_buffer[: tls.max_size]
-        vars(tls).update(_ssl_buffer=shared, _ssl_buffer_view=shared)
+        tls._ssl_buffer = tls._ssl_buffer_view = shared  # type: ignore[attr-defined]  # noqa: SLF001
         tls.connection_made(transport)
         return tls
 
