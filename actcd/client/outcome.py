@@ -9,6 +9,7 @@ RESOURCE_EXHAUSTED: Final = 8
 DEADLINE_EXCEEDED: Final = 4
 UNAVAILABLE: Final = 14
 INTERNAL: Final = 13
+UNAUTHENTICATED: Final = 16
 
 
 class Outcome(NamedTuple):

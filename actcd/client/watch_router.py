@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from google.protobuf.message import DecodeError
 
 from actcd.client.call import CALL_WINDOW_BYTES
-from actcd.client.outcome import DEADLINE_EXCEEDED, UNAVAILABLE, Outcome, WireError
+from actcd.client.outcome import CANCELLED, DEADLINE_EXCEEDED, UNAVAILABLE, Outcome, WireError
 from actcd.core.watch_position import ALL_WATCHERS
 from actcd.proto import rpc_pb2 as rpc
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 BUFFER_BYTES_MAX: Final = CALL_WINDOW_BYTES * 3 // 2
 """Unread bytes of one watcher.  Flow control keeps a watcher below it if it is alone."""
 
-RESUME: Final = Outcome(1, "the watcher was removed from its stream")
+RESUME: Final = Outcome(CANCELLED.code, "the watcher was removed from its stream")
 """Ends a watcher without any failure.  Its watch creates another one."""
 _UNANSWERED: Final = Outcome(DEADLINE_EXCEEDED, "no answer to the creation of a watch", lost=True)
 

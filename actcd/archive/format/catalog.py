@@ -132,9 +132,8 @@ class Timeline:
         if not found:
             first_ms = min((each.time_ms for each in entries), default=0)
             raise NotCovered(f"the archive begins at {time_text(first_ms)}" if entries else "the archive is empty")
-        if found == max(each.last_revision for each in entries) or any(
-            each[1:3] == (found, time_ms) for each in entries
-        ):
+        is_exact = any(each.last_revision == found and each.time_ms == time_ms for each in entries)
+        if is_exact or found == self.last_revision:
             return found
         for entry in self.changes:
             if entry.first_revision <= found + 1 <= entry.last_revision:

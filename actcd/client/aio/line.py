@@ -10,7 +10,7 @@ from actcd.client.drivers.aio import Channel, complete, now
 from actcd.client.errors import EtcdError, TooManyRequests, Unauthenticated, Unavailable, error_of
 from actcd.client.headers import checked_fields, request_block
 from actcd.client.methods import AUTHENTICATE
-from actcd.client.outcome import Outcome, WireError
+from actcd.client.outcome import DEADLINE_EXCEEDED, UNAVAILABLE, Outcome, WireError
 from actcd.client.settings import CallInfo, checked_token
 from actcd.proto import rpc_pb2 as rpc
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from actcd.client.methods import Method
     from actcd.client.settings import Secret, Settings
 
-LOST: Final = Outcome(14, "the connection was lost", refused=True, lost=True)
+LOST: Final = Outcome(UNAVAILABLE, "the connection was lost", refused=True, lost=True)
 """The outcome of a call that could not begin."""
 END_S: Final = 0.25
 """Seconds that a server gets to end a stream after its last request."""
@@ -60,7 +60,7 @@ class Exchange(NamedTuple):
     @property
     def outcome(self) -> Outcome:
         """The status of the ended call."""
-        return self.call.outcome or Outcome(14, "the connection was lost", lost=True)
+        return self.call.outcome or Outcome(UNAVAILABLE, "the connection was lost", lost=True)
 
 
 class Line:
@@ -121,7 +121,7 @@ class Line:
             if method.may_write:
                 channel.drop_cancelled_write()
             if isinstance(error, TimeoutError):
-                return Outcome(4, "no answer within the time for the call", refused=not call.id)
+                return Outcome(DEADLINE_EXCEEDED, "no answer within the time for the call", refused=not call.id)
             raise
         self.unanswered_since_s = math.inf
         if answer is None:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from actcd.client.drivers.blocking import Lock, Startable
 from actcd.client.errors import Closed
-from actcd.client.outcome import Outcome
+from actcd.client.outcome import DEADLINE_EXCEEDED, Outcome
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message
@@ -80,7 +80,7 @@ class Stream(Startable):
                 answer = exchange.receive(self._deadline_s)
             except TimeoutError:
                 exchange.cancel()
-                outcome = Outcome(4, "no answer within the time for the call")
+                outcome = Outcome(DEADLINE_EXCEEDED, "no answer within the time for the call")
             else:
                 if answer is not None:
                     self._may_repeat = False

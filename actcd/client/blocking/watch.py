@@ -25,7 +25,7 @@ from actcd.client.errors import (
     is_outage,
 )
 from actcd.client.items import Event, Reload, decode, encode, events_of, name_of
-from actcd.client.outcome import Outcome
+from actcd.client.outcome import UNAUTHENTICATED, UNAVAILABLE, Outcome
 from actcd.client.watch_router import RESUME
 from actcd.proto import rpc_pb2 as rpc
 
@@ -50,7 +50,7 @@ READER_WAIT_S_MAX: Final = 1e6
 """Longest single wait for another reader, in seconds. Timeouts of locks overflow at larger values."""
 
 PERMISSION_DENIED: Final = 7
-EXPIRED_TOKEN: Final = Outcome(16, "etcdserver: invalid auth token")
+EXPIRED_TOKEN: Final = Outcome(UNAUTHENTICATED, "etcdserver: invalid auth token")
 
 _parse: Final = rpc.WatchResponse.FromString
 
@@ -119,7 +119,7 @@ class Watch(Startable, Generic[E]):
                 try:
                     answer = line.channel.receive(watcher, deadline_s)
                 except TimeoutError:
-                    outcome = Outcome(14, "no answer within the time for the call")
+                    outcome = Outcome(UNAVAILABLE, "no answer within the time for the call")
                     self._caller.avoid(line, f"{self._about}: {outcome.message}", is_silent=True)
                     raise error_of(outcome, f"{self._about} at {line.channel.endpoint}", repeatable=True) from None
                 if answer is None:

@@ -247,23 +247,24 @@ def _stand_up(
         env.random,
     )
     applier.replayed_until = raft.log.last_term, raft.log.last
+    snapshot_index, snapshot_term = recovered.snapshot
     return BootstrappedServer(
-        metadata,
-        recovered.wal,
-        snapshots,
-        recovered.snapshot[0],
-        sum(len(entry.data) for entry in recovered.entries if entry.index <= store.applied_index),
-        raft,
-        applier,
-        restarted,
-        not recovered.snapshot[0] and raft.log.last_term == BOOTSTRAP_TERM,
-        recovered.known,
-        env.fs,
-        directory.snap,
-        DiskSpaceMonitor(env.segment_size_bytes // 4, env.segment_size_bytes * 2),
-        reserve,
-        partial(env.fs.free_bytes, directory.wal),
-        recovered.snapshot[1] == BOOTSTRAP_TERM and store.revision > 1,
+        metadata=metadata,
+        wal=recovered.wal,
+        snapshots=snapshots,
+        snapshot_index=snapshot_index,
+        unsaved_bytes=sum(len(entry.data) for entry in recovered.entries if entry.index <= store.applied_index),
+        raft=raft,
+        applier=applier,
+        restarted=restarted,
+        is_founder=not snapshot_index and raft.log.last_term == BOOTSTRAP_TERM,
+        known=recovered.known,
+        fs=env.fs,
+        snap_folder=directory.snap,
+        space_guard=DiskSpaceMonitor(env.segment_size_bytes // 4, env.segment_size_bytes * 2),
+        reserve=reserve,
+        log_free_bytes=partial(env.fs.free_bytes, directory.wal),
+        is_restored=snapshot_term == BOOTSTRAP_TERM and store.revision > 1,
     )
 
 
