@@ -83,7 +83,8 @@ probes:
 resources:
   requests:
     cpu: 250m
-    memory: 256Mi
+    # 256Mi for the member, and 1Gi for the entries that a slow member lacks (docs/sizing.md#memory).
+    memory: 1280Mi
 
 podSecurityContext:
   runAsNonRoot: true
