@@ -39,9 +39,6 @@ class ChunkDecoder:
         """The unread data of the current chunk: 0 before its closing CRLF, and None between chunks."""
         self._in_trailers = False
 
-    def allow_any_length(self) -> None:
-        self._room_bytes = None
-
     def whole(self, data: bytes) -> bytes | None:
         """Return the content of *data* if that is exactly the next chunk of an endless body, as most reads are."""
         if self._left_bytes is not None or self._room_bytes is not None:

@@ -45,7 +45,7 @@ class Http1Connection(SharedBufferProtocol):
         self._peer = peer_name(transport)
         self._is_secure = transport.get_extra_info("ssl_object") is not None
         self._common_name = common_name(transport)
-        self._parser = RequestParser(limits.http_head_bytes_max, limits.http_body_bytes_max)
+        self._parser = RequestParser(limits.http_head_bytes_max, limits.http_body_bytes_max, limits.http_stream_paths)
         self._response: Http1Response | None = None
         self._open_body: OpenBody | None = None
         self.output = Output(server, transport, self._go_on)

@@ -60,7 +60,9 @@ class Head:
 class RequestParser:
     """Splits one connection's bytes into requests."""
 
-    def __init__(self, head_bytes_max: int, body_bytes_max: int) -> None:
+    def __init__(self, head_bytes_max: int, body_bytes_max: int, stream_paths: frozenset[str] = frozenset()) -> None:
+        """A chunked body for one of *stream_paths* may be endless."""
+        self._stream_paths = stream_paths
         self.expects_continue = False
         """Whether the client waits for ``100 Continue`` before it sends the body.  Cleared by the connection that sends
         it."""
@@ -123,12 +125,8 @@ class RequestParser:
         return self._chunks is not None
 
     def next_piece(self) -> tuple[bytes, bool]:
-        """Remove what has arrived of such a body, and return it with whether that is all.  Raises HttpFaultError.
-
-        The body may be endless from now on.
-        """
+        """Remove what has arrived of such a body, and return it with whether that is all.  Raises HttpFaultError."""
         assert self._chunks is not None, "not in a chunked body"
-        self._chunks.allow_any_length()
         is_last = self._read_chunks()
         piece = bytes(self._body)
         self._body.clear()
@@ -208,7 +206,9 @@ class RequestParser:
 
     def _read_chunks(self) -> bool:
         if self._chunks is None:
-            self._chunks = ChunkDecoder(self._body_bytes_max, min(self._head_bytes_max, TRAILER_BYTES_MAX))
+            is_endless = self._head is not None and self._head.path in self._stream_paths
+            bytes_max = None if is_endless else self._body_bytes_max
+            self._chunks = ChunkDecoder(bytes_max, min(self._head_bytes_max, TRAILER_BYTES_MAX))
         try:
             self._body += self._chunks.take(self._buffer)
         except BodyFault as fault:

@@ -445,6 +445,15 @@ def test_an_open_body_is_endless_and_read_only_while_its_service_waits():
     assert body.is_complete
 
 
+def test_a_chunk_of_an_open_body_has_no_limit_if_it_arrives_with_the_head():
+    browser = Browser()
+    assert not browser.ask(b"POST /hold HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\nffff\r\n{}")
+    body = browser.requests[0].open_body
+    body.wait(lambda: None)
+    browser.ask(b"{}")
+    assert body.data == b"{}{}"
+
+
 @pytest.mark.parametrize("is_streamed", [False, True])
 @pytest.mark.parametrize("has_ended", [False, True])
 def test_a_connection_is_reused_if_an_open_body_ends_before_its_response(has_ended, is_streamed):
