@@ -493,11 +493,15 @@ def test_without_a_majority_the_pages_say_so_and_then_recover(browser: Any, tmp_
     with closing(Seats(tmp_path, extension())) as seats, ThreadPoolExecutor() as other_thread:
         other_thread.submit(seats.found).result()
         with visiting(browser, f"http://{seats['a'].endpoint}/console") as page:
-            section = page.locator("section", has=page.get_by_role("heading", name="Seats"))
+            section = page.locator("section", has=page.get_by_role("heading", name="Members"))
             expect(section).to_contain_text("1 voter may fail. The cluster is complete.")
+            for name in "abc":
+                expect(page.get_by_role("cell", name=name, exact=True)).to_have_count(1)
+            expect(section.locator("td[data-heading='Keeps up']")).to_have_text(["yes"] * 3)
             for name in "bc":
                 seats[name].kill()
             expect(section).to_contain_text("There is no healthy majority.")
+            expect(section.locator("td[data-heading='Keeps up']")).to_have_text(["no", "no, silent", "no, silent"])
             expect(section.locator("code", has_text="actcd cluster recover")).to_be_visible()
             expect(page.locator(".notice:not(.warning) h2")).to_have_text(["There is no quorum: b, c do not respond"])
             notice = page.locator("main").get_by_role("alert")

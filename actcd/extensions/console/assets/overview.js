@@ -9,7 +9,7 @@ const HEADINGS = ["Member", "Role", "Term", "Index", "etcd version", "Size", "Ro
 function row(member) {
   const { status } = member;
   return [
-    h("span", { title: `${BigInt(member.id).toString(16)} ${member.urls.join(" ")}` }, member.name),
+    h("span", { title: member.id ? `${BigInt(member.id).toString(16)} ${member.urls.join(" ")}` : "" }, member.name),
     h("span", { class: `role ${member.role}` }, member.role),
     status.raftTerm ? whole(status.raftTerm) : "–",
     status.raftIndex ? whole(status.raftIndex) : "–",
@@ -34,16 +34,27 @@ function archiveRow({ url, lag_s, lag_revisions, is_writer }) {
 /** Shows what *text* has between backticks as code. */
 const withCode = (text) => text.split("`").map((part, number) => (number % 2 ? h("code", {}, part) : part));
 
-function seatsOf({ tolerance, waiting, seats }) {
+function toleranceOf({ tolerance, waiting }) {
   const mayFail = tolerance < 0 ? "There is no healthy majority."
     : `${tolerance || "No"} ${tolerance > 1 ? "voters" : "voter"} may fail.`;
-  return [
-    h("h2", {}, "Seats"),
-    h("p", { class: "seats" }, h("b", {}, mayFail), withCode(` The cluster ${waiting ? `waits for ${waiting}` : "is complete"}.`)),
-    table(["Seat", "Role", "Healthy"], seats.map(([name, role, healthy]) => [name, role, healthy ? "yes" : h("span", { class: "refused" }, "no")]),
-      { class: "few" }),
-    h("p", { class: "quiet" }, withCode("A seat is an entry of the list `members`. It is healthy if its member keeps up with the leader.")),
-  ];
+  return h("p", { class: "tolerance" }, h("b", {}, mayFail), withCode(` The cluster ${waiting ? `waits for ${waiting}` : "is complete"}.`));
+}
+
+/** One item for each member, and for each entry of the list `members` that has no member yet. */
+function machines({ members, list }) {
+  if (!list) return members;
+  const seats = new Map(list.seats.map(([name, role, healthy]) => [name, { role, healthy }]));
+  // A member has no name until it has started. Its seat has one, and stands for it.
+  const named = members.filter((member) => seats.has(member.name) || member.urls.length);
+  const others = [...seats].filter(([name]) => !named.some((member) => member.name === name));
+  return [...named, ...others.map(([name, { role }]) => ({ name, role, status: {} }))]
+    .map((machine) => ({ ...machine, seat: seats.get(machine.name) }));
+}
+
+function health({ role, seat }) {
+  if (!seat) return "–";
+  const isShown = [role, "leader", "voter", "learner", "member"].includes(seat.role);
+  return seat.healthy ? "yes" : h("span", { class: "refused" }, isShown ? "no" : `no, ${seat.role}`);
 }
 
 export default {
@@ -60,12 +71,11 @@ export default {
     const title = h("h1", {}, "…");
     const notices = h("div", { class: "notices" });
     const members = h("div");
-    const seats = h("section");
     const archives = h("section");
     const slow = h("section");
     const tools = h("p", { class: "tools" });
     main.append(title, notices, h("section", { class: "charts", "aria-label": "The last ten minutes of this member" },
-      charts.map(({ element }) => element)), h("section", {}, h("h2", {}, "Members"), members, tools), seats, archives, slow);
+      charts.map(({ element }) => element)), h("section", {}, h("h2", {}, "Members"), members, tools), archives, slow);
 
     let points = [];
     let revision = "";
@@ -84,11 +94,12 @@ export default {
       // Only the leader can transfer the leadership, and only to a reachable follower.
       const leads = answer.members.some((member) => member.name === answer.member && member.role === "leader");
       const offers = page.session.changes && leads && answer.members.length > 1;
-      fill(members, table(offers ? [...HEADINGS, ""] : HEADINGS, answer.members.map((member) => [
+      const headings = [...HEADINGS, ...(answer.list ? ["Keeps up"] : []), ...(offers ? [""] : [])];
+      fill(members, answer.list && toleranceOf(answer.list), table(headings, machines(answer).map((member) => [
         ...row(member),
+        ...(answer.list ? [health(member)] : []),
         ...(offers ? [member.role === "follower" ? h("button", { onclick: () => changing.lead(page, member) }, "Make leader") : ""] : []),
       ])));
-      fill(seats, answer.list && seatsOf(answer.list));
       fill(archives, ...(answer.archives.length ? [h("h2", {}, "Archive"), table(["Place", "State", "Missing"], answer.archives.map(archiveRow))] : []));
       fill(slow, h("h2", {}, "Slow requests"), answer.slow.length
         ? table(["Ended", "Request", "Took", "Waited for", "Client"], answer.slow.slice(0, 20).map((each) => [
