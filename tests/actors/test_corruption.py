@@ -9,7 +9,7 @@ import google_crc32c
 import pytest
 
 from actcd.actors.corruption.actor import OWN, OWN_S, CheckSchedule, CorruptionActor, CorruptionError
-from actcd.actors.messages.apply import MarkForRebuild, ReportApplied
+from actcd.actors.messages.apply import ConfirmCopy, MarkForRebuild, ReportApplied
 from actcd.actors.messages.common import MembershipUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex
 from actcd.actors.messages.metrics import Collect, Collected
@@ -17,6 +17,7 @@ from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.messages.raft import Propose, ReadIndex
 from actcd.actors.messages.serve import ReadIndexResult
 from actcd.core.alarms.alarm_store import Alarm
+from actcd.core.alarms.copy_mark import COPY_MARK
 from actcd.core.membership.cluster import Cluster
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.key_encoding import CURRENT
@@ -42,20 +43,19 @@ CLUSTER = MembershipUpdate(tuple(Member(each, ("http://x",), name=f"m{each}") fo
 class Member1:
     """A CorruptionActor on a small store. Tests provide the other members' responses."""
 
-    def __init__(
-        self, *, initial: bool = False, periodic_s: float = 0.0, compaction_s: float = 0.0, revisions: bool = False
-    ) -> None:
+    def __init__(self, *, initial=False, periodic_s=0.0, compaction_s=0.0, cluster=CLUSTER, **checks) -> None:
         self.dispatcher = TestDispatcher()
         self.apply, self.raft, self.peers = FakeMailbox(), FakeMailbox(), FakeMailbox()
         self.may_serve: Future[None] = Future()
         self.revisions_agree: Future[None] = Future()
         self.applier = make_applier()
         self.log = Log()
+        self.confirmed: list[bytes] = []
         self.put(3)
         self.actor = self.dispatcher.spawn(
             CorruptionActor,
             local=LOCAL,
-            checks=CheckSchedule(initial, periodic_s, compaction_s, revisions=revisions),
+            checks=CheckSchedule(initial, periodic_s, compaction_s, **checks),
             cluster_id=0xC1,
             revisions_agree=self.revisions_agree,
             first_timeout_s=7.0,
@@ -68,7 +68,7 @@ class Member1:
         )
         self.apply.take()
         self.raft.take()
-        self.tell(CLUSTER)
+        self.tell(cluster)
 
     def put(self, count: int) -> None:
         self.applier.apply([self.log.put(b"k%d" % number) for number in range(count)], Term(1))
@@ -83,6 +83,8 @@ class Member1:
                 elif isinstance(asked, MarkForRebuild):
                     self.applier.store.backend.write([(REBUILD_MARK, b"")], sync=True)
                     asked.reply_to.tell(Reply(asked.token, None))
+                elif isinstance(asked, ConfirmCopy):
+                    self.confirmed.append(asked.mark)
                 else:
                     answer_query(asked, self.applier)
             self.dispatcher.run()
@@ -235,6 +237,50 @@ def test_a_single_member_serves_immediately() -> None:
     alone = Member1()
     assert alone.may_serve.result(0) is None
     assert alone.asked() == {}
+
+
+# -- by majority ------------------------------------------------------------------------------------------------------
+
+
+def with_learner(learner):
+    return CLUSTER._replace(members=tuple(each._replace(is_learner=each.id == learner) for each in CLUSTER.members))
+
+
+@pytest.mark.parametrize(
+    ("learner", "hashes", "outcome", "blamed"),
+    [
+        (None, {B: 1, C: 1}, "stops", []),
+        (None, {B: 1}, "serves", [B]),
+        (None, {B: 1, C: 2}, "waits", []),
+        (C, {B: 1, C: 1}, "waits", []),
+        (C, {B: 1}, "waits", []),
+        (LOCAL, {B: 1}, "waits", []),
+        (LOCAL, {B: 1, C: 1}, "stops", []),
+    ],
+)
+def test_only_a_majority_of_voters_decides_who_is_corrupt(learner, hashes, outcome, blamed):
+    """*hashes* has those that differ from this member's."""
+    member = Member1(initial=True, by_majority=True, cluster=with_learner(learner))
+    for other, asked in member.asked().items():
+        member.answer(asked, member.own._replace(hash=hashes.get(other, member.own.hash)))
+    serving = member.may_serve
+    assert outcome == ("waits" if not serving.done() else "stops" if serving.exception() else "serves")
+    assert member.alarms() == blamed
+
+
+def test_a_received_snapshot_is_confirmed_once_all_voters_have_its_hash():
+    member = Member1(by_majority=True)
+    member.applier.store.backend.write([(COPY_MARK, b"snapshot")])
+    member.applier.restart()
+    for _ in ("hash", "compare"):
+        member.pass_time(HOUR_S)
+    asked = member.asked()
+    member.answer(asked[B], member.own)
+    member.answer(asked[C], member.own._replace(hash=1))
+    assert (member.confirmed, member.alarms()) == ([], [])
+    member.pass_time(HOUR_S)
+    member.answer(member.asked()[C], member.own)
+    assert member.confirmed == [b"snapshot"]
 
 
 # -- revisions in a new cluster ---------------------------------------------------------------------------------------

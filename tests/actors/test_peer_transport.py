@@ -12,7 +12,7 @@ from actcd.actors.messages.apply import LocalQuery, ObserveCluster
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply
 from actcd.actors.messages.lease import KeepAlive
 from actcd.actors.messages.metrics import Collect
-from actcd.actors.messages.peer_transport import ObserveActivity, Send, StepAck
+from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, Send, StepAck
 from actcd.actors.messages.raft import QueryRaft, SetTransport, Step, Unreachable
 from actcd.actors.messages.serve import Drain, KeepAliveResults, StartServing
 from actcd.actors.peer_transport.actor import BATCHES_PER_ACK, UNTAKEN_BATCHES_MAX, PeerTransportActor
@@ -48,6 +48,9 @@ class FakePeer:
         self.reading = True
         self.active_since_s: float | None = None
 
+    async def ask(self, _method, _path, headers, _body, _timeout_s) -> None:
+        self.headers = dict(headers)
+
     def pause(self) -> None:
         self.reading = False
 
@@ -63,6 +66,9 @@ class FakeLinks:
         self.sent: list[Message] = []
         self.members: list[tuple[dict[MemberId, Any], Any]] = []
         self.closed = False
+
+    def peer(self, member):
+        return self.peers.get(member)
 
     def send(self, messages: list[Message]) -> None:
         self.sent += messages
@@ -383,3 +389,11 @@ def test_one_peer_of_two_cannot_declare_this_member_removed(transport: Transport
     assert transport.removed == []
     transport.actor.report_removal({2, 3})
     assert transport.removed == [True]
+
+
+@pytest.mark.parametrize(("body", "content_type"), [(b"{}", "application/json"), (b"", None)])
+def test_a_request_names_the_type_of_its_body(transport, body, content_type):
+    transport.tell(
+        PeerRequest(1, OTHER, "GET", "/members/hashkv", body, FakeMailbox(), 1.0, content_type="application/json")
+    )
+    assert transport.links.peers[OTHER].headers.get("Content-Type") == content_type

@@ -61,7 +61,7 @@ class RequestParser:
     """Splits one connection's bytes into requests."""
 
     def __init__(self, head_bytes_max: int, body_bytes_max: int, stream_paths: frozenset[str] = frozenset()) -> None:
-        """A chunked body for one of *stream_paths* may be endless."""
+        """Limit all bodies, except chunked ones for *stream_paths*."""
         self._stream_paths = stream_paths
         self.expects_continue = False
         """Whether the client waits for ``100 Continue`` before it sends the body.  Cleared by the connection that sends

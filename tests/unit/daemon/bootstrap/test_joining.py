@@ -47,6 +47,14 @@ def test_a_joining_member_uses_the_id_that_the_cluster_has_assigned() -> None:
         (configured(a="http://127.0.0.1:1", b="http://127.0.0.1:3"), None, "cannot fetch cluster info"),
         (configured(b="http://127.0.0.1:3"), CLUSTER, "member count is unequal"),
         (configured(a="http://127.0.0.1:1", b="http://127.0.0.1:4"), CLUSTER, "no match found for existing member"),
+        *(
+            (
+                configured(a="http://127.0.0.1:1", b="http://127.0.0.1:3"),
+                CLUSTER._replace(members=(FIRST._replace(peer_urls=(url,)), ADDED)),
+                "no match found for existing member",
+            )
+            for url in ("http://127.0.0.1", "http://127.0.0.1:99999", "http://[::1")
+        ),
         (
             configured(a="http://127.0.0.1:1", b="http://127.0.0.1:3"),
             CLUSTER._replace(members=(FIRST, ADDED._replace(client_urls=("http://127.0.0.1:4",)))),

@@ -102,6 +102,20 @@ def test_an_unavailable_registry_is_retried() -> None:
     assert [backoff_after_s(retries) for retries in (1, 7, 8, 9, 1000)] == [2.0, 128.0, 256.0, 256.0, 256.0]
 
 
+def test_a_registration_that_was_removed_during_an_outage_is_forgotten() -> None:
+    class Interrupted(FakeRegistry):
+        def later(self, position):
+            if self.found[0].key == "gone":
+                del self.found[0]
+                raise UNAVAILABLE
+            return super().later(position)
+
+    registry = Interrupted()
+    registry.put("gone", "gone=http://gone:1")
+    registry.arrivals = coming("b", "c")
+    assert join(registry)[2:] == ["b1=http://b:1", "c1=http://c:1"]
+
+
 def test_invalid_registrations_are_ignored() -> None:
     """Any client may write below a token. Invalid entries change neither the size nor the order."""
     registry = FakeRegistry("2")
