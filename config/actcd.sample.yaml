@@ -317,12 +317,12 @@
 
 # A cluster that runs itself
 
-# Name and peer URL of each member, as name=URL. With this list, the cluster founds itself, follows changes of the
-# list, and replaces members that have lost their data. A member's name is its host name unless it is set.
+# Name and peer URL of each member, as name=URL. With this list, the cluster bootstraps itself, follows changes of the
+# list, and replaces members that have lost their data. A member's name is its host name by default.
 #members: []
 # Shortest list of members by which a member is removed.
 #members-min: 3
-# When the listed members found a new cluster. With never, a loss of all disks does not end in an empty store.
+# When the listed members bootstrap a new cluster. With never, a loss of all disks does not end in an empty store.
 #found-cluster: when-all-empty
 # Whether a listed member moves damaged data aside, and gets the data of the others; at most once a day.
 #rebuild-damaged: true

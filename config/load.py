@@ -117,7 +117,7 @@ def _load(path: str, flags: FlagValues, environ: Mapping[str, str], machine: Sys
             raise ConfigError((Fault(ROOT_PASSWORD_FILE, None, rule),))
         text = "only the configuration file is used; flags and environment variables are ignored"
         if name and loaded.config.seats.members:
-            text = "flags and environment variables are ignored, except for the seat's name if the file has none"
+            text = "flags and environment variables are ignored, except for the member's name if the file has none"
         return loaded._replace(notes=(ConfigWarning("info", text, {"path": path}), *loaded.notes))
     variables = read_variables(environ, flags.by_name)
     given = {

@@ -920,8 +920,8 @@ class SeatSettings(NamedTuple):
         "members",
         SEATS,
         (),
-        "Name and peer URL of each member, as name=URL. With this list, the cluster founds itself, follows changes of"
-        " the list, and replaces members that have lost their data. A member's name is its host name unless it is set.",
+        "Name and peer URL of each member, as name=URL. With this list, the cluster bootstraps itself, follows changes"
+        " of the list, and replaces members that have lost their data. A member's name is its host name by default.",
         reloads=True,
     )
     members_min: int = setting(
@@ -931,7 +931,8 @@ class SeatSettings(NamedTuple):
         "found-cluster",
         choice("when-all-empty", "never"),
         "when-all-empty",
-        "When the listed members found a new cluster. With never, a loss of all disks does not end in an empty store.",
+        "When the listed members bootstrap a new cluster. With never, a loss of all disks does not end in an empty"
+        " store.",
         reloads=True,
     )
     rebuild_damaged: bool = setting(

@@ -195,10 +195,10 @@ class SeatActor(NodeActor[SeatMessage]):
         step = own_step(own, survey, memory.earlier, self._policy)
         if isinstance(step, Vote):
             self._own = self._own._replace(vote=step.name)
-            step = Wait("the votes of the restored seats")
+            step = Wait("the votes of the restored members")
         if step is not None and not isinstance(step, Wait):
             if isinstance(step, Begin) and step.is_founder:  # which takes long with restore-on-start
-                waiting = f"{own.name}, which founds the cluster, and first reads its archive if it has one"
+                waiting = f"{own.name}, which bootstraps the cluster, and first reads its archive if it has one"
                 self._own = self._own._replace(waiting=waiting)
             self._process.tell(Decided(step, own))
             return

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: actcd
-description: An etcd v3 cluster that founds, resizes and repairs itself
+description: An etcd v3 cluster that bootstraps, resizes and repairs itself
 type: application
 version: 0.7.0
 appVersion: 0.7.0

@@ -66,10 +66,10 @@ FAMILIES: dict[str, Family] = {
         "gauge", "With the list members: how many more voters may fail; -1 without a healthy majority."
     ),
     "actcd_cluster_seat_healthy": Family(
-        "gauge", "With the list members: whether a seat is a member that keeps up with the leader.", ("seat", "role")
+        "gauge", "With the list members: whether a listed member keeps up with the leader.", ("seat", "role")
     ),
     "actcd_cluster_waiting": Family(
-        "gauge", "With the list members: whether this seat or its cluster waits, and for what.", ("reason",)
+        "gauge", "With the list members: whether this member or its cluster waits, and for what.", ("reason",)
     ),
     "actcd_config_file_refused": Family("gauge", "1 while a restart would fail because of the member's files."),
     "actcd_corruption_checks_total": Family(

@@ -59,7 +59,7 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
         own_ids = cluster_ids or (own.cluster_ids if own else ())
         if is_foreign(owner_id, own_ids):
             warnings.append(
-                f"WARNING: this is {what} of another cluster, {owner_id:x}. These seats belong to the cluster "
+                f"WARNING: this is {what} of another cluster, {owner_id:x}. These members belong to the cluster "
                 f"{own_ids[0]:x}. Continue only if they are to get that cluster's data."
             )
 

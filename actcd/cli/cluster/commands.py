@@ -36,7 +36,7 @@ RENEWAL_S: Final = 10.0
 _WRITE_OUT = write_out("table", "json")
 _SAFE_TO_STOP = text_option(
     "safe-to-stop",
-    "Wait only until this seat could start again, and the others are a healthy majority without it",
+    "Wait only until this member could start again, and the others are a healthy majority without it",
     placeholder="NAME",
 )
 _TIMEOUT = duration_option("timeout", "How long to wait; 0 waits without limit", 0.0)
@@ -48,7 +48,7 @@ def _status(given: Invocation) -> None:
     put_line(status_json(found) if given[_WRITE_OUT] == "json" else status_text(found, own_certificates(config)))
     if found.tolerance < 0:
         sys.stdout.flush()
-        raise NotUsable("too few seats have answered" if found.is_unknown else "the cluster has no healthy majority")
+        raise NotUsable("too few members have answered" if found.is_unknown else "the cluster has no healthy majority")
 
 
 def _wait(given: Invocation) -> None:
@@ -89,12 +89,12 @@ def _ask_patiently(config: Config, patience_s: float) -> Status:
 
 CLUSTER = Command(
     "cluster",
-    "Show or repair a cluster that follows the list members.\n\nThe commands ask each seat at its peer URL, with "
+    "Show or repair a cluster that follows the list members.\n\nThe commands ask each member at its peer URL, with "
     "the peer certificate of the configuration file, so they work without a majority.",
     commands=(
         Command(
             "status",
-            "Show each seat, how many may fail, and what the cluster waits for.\n\nIt also shows the state of the "
+            "Show each member, how many may fail, and what the cluster waits for.\n\nIt also shows the state of the "
             "archive, failing extensions, and certificates that expire soon. It fails unless it sees a healthy "
             "majority.",
             _status,

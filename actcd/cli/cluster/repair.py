@@ -59,7 +59,7 @@ if TYPE_CHECKING:
 STOP_TIMEOUT_S: Final = 60.0
 """Time for the member to stop when a command holds its data."""
 
-_TIMEOUT = duration_option("timeout", "How long to wait for the seats afterwards; 0 waits without limit", 600.0)
+_TIMEOUT = duration_option("timeout", "How long to wait for the members afterwards; 0 waits without limit", 600.0)
 _YES = switch("yes", "Do not ask for a confirmation")
 _BUMP = number_option(
     "bump-revision", "Revisions to skip, so that clients which saw lost ones read everything again", 10**9
@@ -76,7 +76,7 @@ def _recover(given: Invocation) -> None:
         plan = plan_recovery(name, survey)
         folder = _folder(config)
         put_line(
-            f"\nThis gives up the cluster {plan.source.cluster_id:x}, and founds a new one from the data of {name}."
+            f"\nThis gives up the cluster {plan.source.cluster_id:x}, and bootstraps a new one from the data of {name}."
         )
         put_line("\n".join(map(printable, plan.warnings)))
         _confirm(given, name)
@@ -94,7 +94,7 @@ def _recover(given: Invocation) -> None:
             cluster_id = draw_ids(new, saved.cluster_id)
             _offer(folder, new, saved.cluster_id, plan.source.replaced)
     _put_result("Recovered", restored, cluster_id)
-    put_line(f"{name} starts now, and empty seats join it. Its earlier data will be in {folder.path / 'aside'}.")
+    put_line(f"{name} starts now, and empty members join it. Its earlier data will be in {folder.path / 'aside'}.")
 
 
 def _restore(given: Invocation) -> None:
@@ -112,8 +112,8 @@ def _restore(given: Invocation) -> None:
             put_line(status_text(found))
             warnings = (*plan_restore(name, survey), *check_space(name, survey, restored.store_bytes))
             put_line(
-                f"\nThis replaces the data of all seats by {printable(backup.description)}: {restored.key_count} keys "
-                f"and {restored.lease_count} leases, at revision {restored.snapshot_revision}."
+                f"\nThis replaces the data of all members by {printable(backup.description)}: {restored.key_count} "
+                f"keys and {restored.lease_count} leases, at revision {restored.snapshot_revision}."
             )
             for warning in (*warnings, *backup.warnings):
                 put_line(printable(warning))
@@ -153,14 +153,16 @@ def _undoing(given: Invocation, aside: Path | None, better: str) -> str:
     """Return how to undo a restore from *aside*. The seat *better* had more data than this one."""
     elsewhere = f"run `actcd cluster restore` on {printable(better)} with its newest folder in aside/"
     if aside is None:
-        return f"This seat had no data. To undo this restore, {elsewhere}." if better else "This seat had no data."
+        return f"This member had no data. To undo this restore, {elsewhere}." if better else "This member had no data."
     # A seat that still runs 0.2.0 names the folder itself, a moment later.
     aside = min((each for each in aside.parent.glob("[0-9]*") if each >= aside), default=aside)
     file = [f"--config-file={Path(given[CONFIG_FILE]).expanduser().absolute()}"] if given[CONFIG_FILE] else []
     omitted = (*BACKUP_FLAGS, _YES, _BUMP, _TIMEOUT, CONFIG_FILE)
     command = given.with_words([str(aside.absolute())]).command_line(*file, without=omitted)
     if better:
-        return f"This seat was behind. To undo this restore, {elsewhere}. For the data of this seat, run:\n{command}"
+        return (
+            f"This member was behind. To undo this restore, {elsewhere}. For the data of this member, run:\n{command}"
+        )
     return f"To undo this restore, run:\n{command}"
 
 
@@ -210,7 +212,7 @@ def _await_seats(config: Config, before: Survey, cluster_id: int, timeout_s: flo
     if config.member.name not in expected:
         put_line(f"{config.member.name} does not answer. The restore takes effect when it runs.")
         return
-    put_line("The seats take it over now, also if this command is interrupted.")
+    put_line("The members take it over now, also if this command is interrupted.")
     sys.stdout.flush()
     began_s, shown = time.monotonic(), ""
     while True:
@@ -259,11 +261,11 @@ def _folder(config: Config, *, needs_data: bool = True) -> SeatFolder:
     folder = SeatFolder(config.member.data_dir, config.member.wal_dir, for_service=True)
     if not (folder.has_data if needs_data else folder.path.is_dir()):
         raise NotUsable(
-            f"{folder.path.absolute()} has no data: run this on the machine of a seat that has been started, and in "
+            f"{folder.path.absolute()} has no data: run this on the machine of a member that has been started, and in "
             "its folder"
         )
     if folder.recovered.exists():
-        raise NotUsable(f"{folder.recovered} has restored data, which the seat has not taken yet: start it first")
+        raise NotUsable(f"{folder.recovered} has restored data, which the member has not taken yet: start it first")
     return folder
 
 
@@ -300,8 +302,8 @@ REPAIRS: Final = (
     Command(
         "restore",
         "Bring the whole cluster to the state of a snapshot, or to any moment of an archive.\n\nRun it on the machine "
-        "of one seat, whether the seats are healthy, empty or without a majority. It checks the backup, shows what "
-        "will be lost, and asks before it acts. The data of each seat is moved aside. It needs free space of three "
+        "of one member, whether the members are healthy, empty or without a majority. It checks the backup, shows what "
+        "will be lost, and asks before it acts. The data of each member is moved aside. It needs free space of three "
         "times the data's size. Its last line is the command that undoes it.",
         _restore,
         (
@@ -317,8 +319,8 @@ REPAIRS: Final = (
     ),
     Command(
         "recover",
-        "Found a new cluster from this seat's data, after a majority has lost its own.\n\nRun it on the machine of "
-        "a running member. It shows what may be lost, and asks before it acts. It needs free space of twice the "
+        "Bootstrap a new cluster from this member's data, after a majority has lost its own.\n\nRun it on the machine "
+        "of a running member. It shows what may be lost, and asks before it acts. It needs free space of twice the "
         "data's size.",
         _recover,
         options=(_YES, _BUMP),
@@ -327,7 +329,7 @@ REPAIRS: Final = (
     ),
     Command(
         "rejoin",
-        "Move this seat's data aside, so that it gets the data of the others.\n\nIt is refused unless the others "
+        "Move this member's data aside, so that it gets the data of the others.\n\nIt is refused unless the others "
         "are a healthy majority.",
         _rejoin,
         options=(_YES,),

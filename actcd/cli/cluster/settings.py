@@ -24,7 +24,7 @@ CONFIG_FILE = text_option(
     "config-file", "The members' configuration file; by default ETCD_CONFIG_FILE", placeholder="FILE"
 )
 _MEMBERS = text_option("members", "The list, as name=URL,name=URL, if there is no file and no peer TLS")
-_NAME = text_option("name", "This machine's seat, if that is not its host name")
+_NAME = text_option("name", "This member's name, if that is not its host name")
 SHARED = (CONFIG_FILE, _MEMBERS, _NAME)
 
 

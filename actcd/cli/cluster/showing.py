@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from actcd.core.expiry import Expiry
     from actcd.core.seats.status import SeatStatus, Status
 
-_COLUMNS = ("SEAT", "PEER URL", "ROLE", "HEALTHY", "ID", "REVISION", "RELEASE")
+_COLUMNS = ("MEMBER", "PEER URL", "ROLE", "HEALTHY", "ID", "REVISION", "RELEASE")
 
 
 def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
@@ -51,7 +51,7 @@ def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
 
 def _summary(found: Status) -> Iterator[str]:
     if found.is_unknown:
-        yield "Failure tolerance: unknown; too few seats have answered this command. They may still serve."
+        yield "Failure tolerance: unknown; too few members have answered this command. They may still serve."
         return
     tolerance = f"{found.tolerance} of {len(found.leader.voters)} voters may fail" if found.leader else ""
     yield f"Failure tolerance: {tolerance if found.tolerance >= 0 else 'none; there is no healthy majority'}."

@@ -63,7 +63,9 @@ CHECK: Final = Command(
 def member() -> Command:
     """Return `actcd` without a command, with the flags of a member in etcd's sections."""
     settings = ((each.setting, each.title) for each in DECLARED if each.setting.flag)
-    from_file = "Path to the configuration file. Other flags and variables are ignored, except a seat's --name."
+    from_file = (
+        "Path to the configuration file. Other flags and variables are ignored, except a listed member's --name."
+    )
     options = (
         *(_option(s.name, s.kind, s.default, s.meaning, shown_default=s.default_text, section=t) for s, t in settings),
         _option(CONFIG_FILE_FLAG, TEXT, "", from_file, section="Other"),

@@ -27,7 +27,7 @@ class OwnDataLost(DataLost):
 def emptied(local: MemberId, peer: MemberId) -> DataLost:
     return OwnDataLost(
         f"member {local:x} has already been bootstrapped, but its data is not here: member {peer:x} knows it from an "
-        f"earlier start, and its log has only the founding entries. {_replacing(local)}. If the whole cluster is being "
+        f"earlier start, and its log has only the initial entries. {_replacing(local)}. If the whole cluster is being "
         "restored from a snapshot, stop all members with the earlier data instead, and start this one again"
     )
 
@@ -52,7 +52,7 @@ def rolled_back(local: MemberId, commit: int, last: int) -> DataLost:
 def outlived(local: MemberId, peer: MemberId) -> DataLost:
     return DataLost(
         f"the other members are younger than member {local:x}: the cluster of member {peer:x} has the same id, but has "
-        "never seen this member start. They were emptied or restored from a snapshot, and have founded it again. "
+        "never seen this member start. They were emptied or restored from a snapshot, and have bootstrapped it again. "
         f"{RECOVERING}. To keep their data instead, remove this member from their cluster, and add it as a new one"
     )
 

@@ -150,7 +150,7 @@ class _Leader:
         if member.id in self._connected:
             yield Wait(f"one process as {seat.name}: it is {report.state.value}, but {member.hex_id} is connected")
         elif report.state is State.EMPTY:
-            yield Remove(member, "its seat is empty")
+            yield Remove(member, "it has no data")
         elif not self._policy.rebuilds:
             yield Wait(f"a person, because rebuild-damaged is off: {seat.name} is damaged")
         else:
@@ -185,7 +185,7 @@ class _Leader:
     def _advance(self, learner: Member) -> LeaderStep:
         memory, name = self._memory, self._seats[learner.id].name
         if memory.silent_s(learner.id) >= SILENT_S and any(isinstance(self._admit(it), Add) for it in self._vacant):
-            return Remove(learner, "it is silent, and another seat waits")
+            return Remove(learner, "it is silent, and another member waits to join")
         if learner not in self._healthy:
             return Wait(f"the learner to catch up: {self._describe([learner])}")
         if not memory.is_steady(learner.id):
@@ -203,9 +203,9 @@ class _Leader:
                 report.state is State.SUPERSEDED or (report.id and report.cluster_id not in {0, own.cluster_id})
             ):
                 found = f"{seat.name} has the data of another cluster; `actcd cluster rejoin` there moves it aside"
-            return Wait(f"an empty seat: {found}")
+            return Wait(f"an empty member to add: {found}")
         if difference := self._survey.other_list(report):
-            return Wait(f"the same list on all seats: {difference}")
+            return Wait(f"the same list on all members: {difference}")
         if own.cluster_version and Version.parse(report.release).release < Version.parse(own.cluster_version).release:
             return Wait(f"an upgrade of {seat.name}: it runs {report.release}, the cluster {own.cluster_version}")
         return Add(Member(report.id, (seat.url,), is_learner=True, name=seat.name))

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from actcd.core.seats.survey import Survey
     from actcd.core.types import MemberId
 
-NEVER_FOUNDS: Final = "all seats are empty, and found-cluster is never. Restore a backup with `actcd cluster restore`"
+NEVER_FOUNDS: Final = "all members are empty, and found-cluster is never. Restore a backup with `actcd cluster restore`"
 REPLACED: Final = "a restore has replaced its cluster"
 """The note of a superseded seat that joins the restored cluster by itself."""
 
@@ -171,7 +171,7 @@ def _start_shared_restore(own: Report, survey: Survey) -> Start | Vote | MoveAsi
     revisions = {report.name: report.revision for report in restored}
     if len({*revisions.values()} - {0}) > 1:  # releases up to 0.6.0 report 0
         return Wait(
-            f"a person: the seats were restored with different data: {describe_revisions(revisions)}. Run "
+            f"a person: the members were restored with different data: {describe_revisions(revisions)}. Run "
             "`actcd cluster restore` with the right file"
         )
     empty = {report.name for report in survey.heard if report.state is State.EMPTY}
@@ -181,7 +181,7 @@ def _start_shared_restore(own: Report, survey: Survey) -> Start | Vote | MoveAsi
     if own.vote in votes:
         return Wait(f"{own.vote}, which starts the restored cluster. If it cannot, run `actcd cluster restore`")
     if len(restored) < needed:  # the restored cluster may already have run on the other seats
-        return Wait("the restored data on a majority of the seats, or `actcd cluster restore`")
+        return Wait("the restored data on a majority of the members, or `actcd cluster restore`")
     return Vote(min(votes or [report.name for report in restored]))
 
 
@@ -256,24 +256,24 @@ def _found(own: Report, survey: Survey, earlier: Survey | None, policy: Policy) 
         )
     with_data = [report for report in survey.reports if report.state is not State.EMPTY]
     if with_data:
-        return Wait(f"a leader among the seats with data: {', '.join(sorted(each.name for each in with_data))}")
+        return Wait(f"a leader among the members with data: {', '.join(sorted(each.name for each in with_data))}")
     if own.name not in {seat.name for seat in survey.listed}:
         return Wait("a list that contains it")
     if obstacles := _obstacles(survey):
-        return Wait(f"all seats, to found the cluster: {'; '.join(obstacles)}")
+        return Wait(f"all members, to bootstrap the cluster: {'; '.join(obstacles)}")
     if not policy.founds and not policy.may_restore:
         return Wait(f"a person: {NEVER_FOUNDS}")
     first = survey.listed[0]
     if own.note or own.name != first.name:
-        return Wait(f"a person: {own.note}" if own.note else f"{first.name}, which founds the cluster")
-    # With one round, a seat could found beside a cluster that it had founded before it lost its disk.
+        return Wait(f"a person: {own.note}" if own.note else f"{first.name}, which bootstraps the cluster")
+    # With one round, a seat could bootstrap a cluster beside one that it had bootstrapped before it lost its disk.
     if (
         earlier is None
         or earlier.listed != survey.listed
         or _obstacles(earlier)
         or _future_ids(earlier) != _future_ids(survey)
     ):
-        return Wait("a second answer of all seats")
+        return Wait("all members to confirm that they are empty")
     founders = _future_ids(survey)
     return Begin(own.id, cluster_id_of(member.id for member in founders), founders, is_founder=True)
 
@@ -296,7 +296,7 @@ def _leave(own: Report, survey: Survey, earlier: Survey | None) -> Become | Move
     if step := _yield_to_double(own, survey) or _yield_to_successor(own, survey):
         return step
     if rivals := _rival_majority(own, survey):
-        return Become(State.SUPERSEDED, f"{names(rivals)} are a majority of the seats, and belong to another cluster")
+        return Become(State.SUPERSEDED, f"{names(rivals)} are a majority of the list, and belong to another cluster")
     leader = survey.leader(own.cluster_id)
     if leader is not None and own.id in leader.removed and _is_credible(own, leader, survey):
         return Become(State.REMOVED)

@@ -62,7 +62,7 @@ def plan_restore(name: str, survey: Survey) -> tuple[str, ...]:
         raise Refused(f"{name} runs an earlier release: restart it with this one, or stop it")
     for report in survey.heard:
         if difference := survey.other_list(report):
-            raise Refused(f"the seats need the same list: {difference}")
+            raise Refused(f"the members need the same list: {difference}")
     holders = sorted(it.name for it in survey.heard if it.state is not State.EMPTY)
     warnings = []
     if best := survey.leader() or survey.most_advanced():
@@ -91,7 +91,7 @@ def check_space(name: str, survey: Survey, store_bytes: int) -> tuple[str, ...]:
     ]
     if short:
         raise Refused(
-            f"too little disk space: {'; '.join(short)}. Free some, for example in aside/, or stop a seat to restore "
+            f"too little disk space: {'; '.join(short)}. Free some, for example in aside/, or stop a member to restore "
             "without it. Nothing was changed"
         )
     if unknown := ", ".join(it.name for it in listed if not it.free_bytes and it.name != name):
@@ -129,9 +129,9 @@ def check_held(name: str, survey: Survey, confirmed: Survey) -> None:
     """Raise Refused unless the seat *name* has stopped, and no cluster has appeared since the *confirmed* round."""
     _check_seats(name, survey)
     if any(report.name == name and report.state is not State.HELD for report in survey.heard):
-        raise Refused(f"the seat {name} uses another data directory: run this on its machine, and in its folder")
+        raise Refused(f"the member {name} uses another data directory: run this on its machine, and in its folder")
     if not {*survey.cluster_ids} <= {*confirmed.cluster_ids}:
-        raise Refused("the data of another cluster has appeared on the seats. Nothing was changed: try again")
+        raise Refused("the data of another cluster has appeared on the members. Nothing was changed: try again")
 
 
 def plan_recovery(name: str, survey: Survey) -> Recovery:
@@ -145,7 +145,7 @@ def plan_recovery(name: str, survey: Survey) -> Recovery:
     if best is None:
         raise Refused("no running member has data. Start those that have some, or run `actcd cluster restore`")
     if len({report.cluster_id for report in survey.reports if report.state is State.MEMBER}) > 1:
-        raise Refused("the seats belong to different clusters: stop those whose data is not wanted")
+        raise Refused("the members belong to different clusters: stop those whose data is not wanted")
     own = next((each for each in survey.reports if each.name == name and each.state is State.MEMBER), None)
     if own is None or own.is_blank or own.log.end != best.log.end:
         raise Refused(f"{best.name} has the most advanced log of the running members: run this command there")

@@ -156,7 +156,7 @@ def decode_answer(status: int, body: bytes) -> Report | NoReport:
             return _decode(_of(dict, json.loads(body)))
     except (ValueError, KeyError, RecursionError, MalformedMember, MalformedVersion):
         pass
-    return NoReport(f"its response (HTTP {status}) is not that of a seat")
+    return NoReport(f"its response (HTTP {status}) is not that of a listed member")
 
 
 def _decode(fields: dict[str, Any]) -> Report:

@@ -104,7 +104,7 @@ def _split(survey: Survey) -> str:
         return f"{leaders[min(leaders.keys() & replaced)]} to stop leading the cluster that a restore has replaced"
     clusters = " and ".join(f"{name} leads {cluster_id:x}" for cluster_id, name in sorted(leaders.items()))
     return (
-        f"a person, because the seats serve different clusters: {clusters}. Stop the members whose data is not "
+        f"a person, because the members serve different clusters: {clusters}. Stop the members whose data is not "
         "wanted, and start them with empty data directories"
     )
 
@@ -126,4 +126,4 @@ def _without_leader(survey: Survey) -> str:
     if (member := survey.most_advanced()) is not None:
         return missing_majority(member, survey)
     reports = sorted(survey.reports, key=lambda report: (report.state is State.EMPTY, report.name))
-    return reports[0].waiting or "the first answers of the seats" if reports else "a seat that reports"
+    return reports[0].waiting or "the first answers of the members" if reports else "any member to answer"

@@ -42,7 +42,7 @@ def test_founding_needs_two_rounds_with_the_same_future_ids():
 def test_founding_waits_if_the_earlier_round_had_an_obstacle_and_the_same_future_ids(fields):
     scene, earlier = Scene(voters=""), Scene(voters="")
     earlier.change("b", **fields)
-    assert scene.own("a", earlier.survey) == Wait("a second answer of all seats")
+    assert scene.own("a", earlier.survey) == Wait("all members to confirm that they are empty")
 
 
 def test_a_founder_that_has_applied_only_some_founding_entries_is_not_followed():
@@ -81,7 +81,7 @@ def test_a_member_that_is_connected_is_not_replaced_by_an_empty_process_at_its_a
     scene.connected = {ord("c")}
     assert "one process as c" in scene.lead().reason
     scene.connected = set()
-    assert scene.lead() == Remove(member("c"), "its seat is empty")
+    assert scene.lead() == Remove(member("c"), "it has no data")
 
 
 def test_a_damaged_member_is_removed_only_if_the_others_agree():
