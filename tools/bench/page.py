@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from tools.bench import chart, cloud
-from tools.bench.page_data import DOCS, FAULTS, SPEED, Conditions, Figure, Results, load
+from tools.bench.page_data import DOCS, FAULTS, SPEED, Figure, Results, load
 from tools.bench.report import number
 
 IN_CLUSTER: Final = "3 members"
@@ -73,6 +73,11 @@ def _losses(figures: Iterable[Figure]) -> Mapping[Topic, Sequence[Figure]]:
     return dict(sorted(groups.items(), key=lambda group: group[0] not in TOPICS))
 
 
+def _actcd(results: Results, figures: Iterable[Figure]) -> str:
+    """Return the title of actcd's column, with the releases that *figures* were measured with."""
+    return "actcd " + " or ".join(sorted({results.rows[each.row].release for each in figures}))
+
+
 def _summary(speed: Results, losses: Iterable[Topic]) -> str:
     """Return the table of the headline figures, their conditions, and the topics in which etcd is ahead."""
     by_name = {figure.name: figure for figure in speed.figures}
@@ -84,13 +89,16 @@ def _summary(speed: Results, losses: Iterable[Topic]) -> str:
         "latency of a single put, in ms": by_name[cloud.LONE_PUT.format(sync_ms)],
     }
     conditions = speed.rows[puts.row]
+    actcd = _actcd(speed, headlines.values())
     rows = [
-        [f"three members, TLS, {sync_ms} ms per fsync", "actcd", f"etcd {conditions.etcd}"],
-        ["---", "---:", "---:"],
-        *([title, _median(each.actcd), _median(each.etcd)] for title, each in headlines.items()),
+        [f"three members, TLS, {sync_ms} ms per fsync", actcd, f"etcd {conditions.etcd}", "factor"],
+        ["---", *["---:"] * 3],
+        *([title, _median(each.actcd), _median(each.etcd), _factors(each)[0]] for title, each in headlines.items()),
     ]
     text = (
-        f"{_markdown(rows)}\n\nAll servers and clients shared {conditions.processors} CPUs. "
+        f"{_markdown(rows)}\n\nCompare by the factor, the median ratio of paired runs: above 1, actcd is better. "
+        "The other columns are medians that may come from different rounds.\n"
+        f"All servers and clients shared {conditions.processors} CPUs. "
         f"etcd can use more, but no run had more than {max(each.processors for each in speed.rows.values())}."
     )
     listed = " and ".join(", ".join(topic.title for topic in losses).rsplit(", ", 1))
@@ -98,10 +106,13 @@ def _summary(speed: Results, losses: Iterable[Topic]) -> str:
 
 
 def _list(losses: Mapping[Topic, Sequence[Figure]]) -> str:
+    """Return a line for each topic, with its largest lead. Figures without a known reason are named instead."""
     lines = []
     for topic, figures in losses.items():
-        leads = [f"*{each.name}*" + (f" ({1 / each.factor:.2f} times)" if each.factor else "") for each in figures]
-        lines.append(f"- **{topic.title.capitalize()}**: {'; '.join(leads)}. {topic.reason}".rstrip())
+        leads = [1 / each.factor for each in figures if each.factor]
+        lead = f" ({'up to ' if len(leads) > 1 else ''}{max(leads):.2f} times)" if leads else ""
+        text = topic.reason or "; ".join(f"*{each.name}*" for each in figures) + "."
+        lines.append(f"- **{topic.title.capitalize()}**{lead}. {text}")
     return "\n".join(lines)
 
 
@@ -114,25 +125,29 @@ def _median(values: Sequence[float]) -> str:
     return "timed out" if median == inf else number(median)
 
 
-def _speed_table(figures: Iterable[Figure]) -> str:
+def _factors(figure: Figure) -> list[str]:
+    """Return the median, the lowest and the highest factor."""
+    return [f"{pick(figure.factors):.2f}" if figure.factors else "" for pick in (statistics.median, min, max)]
+
+
+def _speed_table(speed: Results, figures: Sequence[Figure]) -> str:
     rows = [
-        ["figure", "unit", "actcd", "etcd", "factor", "lowest", "highest", "ahead"],
+        ["figure", "unit", _actcd(speed, figures), "etcd", "factor", "lowest", "highest", "ahead"],
         ["---", "---", *["---:"] * 5, "---"],
     ]
     for each in figures:
-        factors = [f"{pick(each.factors):.2f}" if each.factors else "" for pick in (statistics.median, min, max)]
         name = each.name.removeprefix(f"{IN_CLUSTER}, ")
-        rows.append([name, each.unit, _median(each.actcd), _median(each.etcd), *factors, each.winner])
+        rows.append([name, each.unit, _median(each.actcd), _median(each.etcd), *_factors(each), each.winner])
     return _markdown(rows)
 
 
 def _faults_table(faults: Results) -> str:
-    rows = [["fault", "figure (lower is better)", "unit", "actcd", "etcd", "rounds"], [*["---"] * 3, *["---:"] * 3]]
+    titles = ["fault", "figure (lower is better)", "unit", _actcd(faults, faults.figures), "etcd"]
+    rows = [titles, [*["---"] * 3, *["---:"] * 2]]
     previous = ""
     for each in faults.figures:
         fault, _, name = each.name.partition(": ")
-        values = _median(each.actcd), _median(each.etcd), str(faults.rows[each.row].rounds)
-        rows.append(["" if fault == previous else fault, name, each.unit, *values])
+        rows.append(["" if fault == previous else fault, name, each.unit, _median(each.actcd), _median(each.etcd)])
         previous = fault
     return _markdown(rows)
 
@@ -147,15 +162,14 @@ def _floors(speed: Results) -> str:
 
 
 def _conditions(results: Results) -> str:
-    """Return a table with one line for all rows that were measured under the same conditions."""
-    groups: dict[Conditions, list[str]] = {}
-    for row, conditions in results.rows.items():
-        groups.setdefault(conditions._replace(date="", stolen_share=0), []).append(row)
-    lines = [["rows", "rounds", "actcd", "etcd", "machine"], ["---"] * 5]
-    for each, rows in groups.items():
-        names = ", ".join(f"`{row}`" for row in rows)
-        lines.append([names, str(each.rounds), each.actcd, each.etcd, f"{each.processors} CPUs: {each.machine}"])
-    return _markdown(lines)
+    """Return a sentence for all rows that share their conditions. The largest group is last, and has no names."""
+    groups: dict[str, list[str]] = {}
+    for row, each in results.rows.items():
+        programs = f"{each.rounds} rounds of actcd {each.release} and etcd {each.etcd}"
+        groups.setdefault(f"{programs}, on {each.processors} CPUs ({each.machine})", []).append(f"`{row}`")
+    *others, usual = sorted(groups, key=lambda text: len(groups[text]))
+    lines = [f"{', '.join(groups[text])} had {text}." for text in others]
+    return "\n".join([*lines, f"All {'other ' if others else ''}rows had {usual}."])
 
 
 def _filled(path: Path, parts: Mapping[str, str]) -> str:
@@ -170,7 +184,7 @@ def _filled(path: Path, parts: Mapping[str, str]) -> str:
 def _grpcio(speed: Results) -> str:
     factors = {each.row: each.factor for each in speed.figures}
     return (
-        f"One member in that shape serves {factors['grpcio']:.1f} times etcd's puts, {factors['grpcio-ranges']:.1f} "
+        f"One member with that file serves {factors['grpcio']:.1f} times etcd's puts, {factors['grpcio-ranges']:.1f} "
         f"times its reads, and {factors['grpcio-watch']:.1f} times its watch events."
     )
 
@@ -181,9 +195,8 @@ def documents(speed: Results, faults: Results) -> Mapping[Path, str]:
     cluster = [each for each in figures if IN_CLUSTER in each.name]
     losses = _losses([*figures, *faults.figures])
     parts = {
-        "summary": _summary(speed, losses),
-        "cluster": f"{_speed_table(cluster)}\n\n{_floors(speed)}",
-        "single": _speed_table(each for each in figures if each not in cluster),
+        "cluster": f"{_speed_table(speed, cluster)}\n\n{_floors(speed)}",
+        "single": _speed_table(speed, [each for each in figures if each not in cluster]),
         "behind": _list(losses),
         "run": _conditions(speed),
         "faults": _faults_table(faults),
@@ -192,7 +205,7 @@ def documents(speed: Results, faults: Results) -> Mapping[Path, str]:
     bars = {each.name: each.factor for each in figures if each.winner and each.factor}
     return {
         page: _filled(page, parts),
-        readme: _filled(readme, {"summary": parts["summary"], "grpcio": _grpcio(speed)}),
+        readme: _filled(readme, {"summary": _summary(speed, losses), "grpcio": _grpcio(speed)}),
         page.with_suffix(".svg"): chart.draw(bars),
     }
 

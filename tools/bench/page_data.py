@@ -74,6 +74,11 @@ class Conditions(NamedTuple):
     stolen_share: float = 0.0
     """Share of the processor time that the host of a virtual machine withheld."""
 
+    @property
+    def release(self) -> str:
+        """The version of actcd, without its commit."""
+        return self.actcd.split()[0]
+
 
 class Results(NamedTuple):
     rows: Mapping[str, Conditions]

@@ -32,7 +32,7 @@ def pinned() -> Program:
 
 
 def grpcio() -> Program:
-    """Return actcd in the shape of config/threads-grpcio.yaml."""
+    """Return actcd with the settings of config/threads-grpcio.yaml."""
     return Program("grpcio", pinned().command, (*pinned().settings, ("engine", "grpcio")))
 
 

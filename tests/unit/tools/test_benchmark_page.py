@@ -1,5 +1,6 @@
 """The benchmark's page treats gains and losses alike, and its rows can be measured one at a time."""
 
+import re
 import shutil
 from functools import partial
 from math import inf
@@ -47,7 +48,12 @@ def test_the_page_shows_each_figure_and_lists_each_loss(data, monkeypatch, value
     for figure in load(data).figures:
         if figure.name not in page.FLOORS:
             assert f"| {figure.name.removeprefix('3 members, ')} | {figure.unit} | {values[0]} | {values[1]} |" in text
-            assert (f"*{figure.name}* (2.00 times)" in text) == (figure.winner == "etcd")
+            if figure.winner == "etcd":
+                reasons = (topic.reason for topic in page.TOPICS if re.search(topic.pattern, figure.name))
+                assert next((f"2.00 times). {each}" for each in reasons), f"*{figure.name}*") in text
+            else:
+                assert f"*{figure.name}*" not in text
+    assert ("2.00 times" in text) == (values[0] != values[1])
 
 
 @pytest.mark.parametrize(("error", "saved"), [(SystemExit, ["mutex", "threads"]), (KeyboardInterrupt, ["mutex"])])
@@ -71,15 +77,34 @@ def test_a_fault_that_timed_out_is_shown_as_such(tmp_path, monkeypatch):
     monkeypatch.setattr(table, "play", lambda took, _: {"caught_up_s": took, "sick.put": {"failed": 0}})
     record(data, ["thin-link-snapshot"], partial(table.measure, ("not in time", 9.5), 1), "3.7.4")
     text = page.documents(load(SPEED), load(data))[DOCS / "benchmark.md"]
-    assert "| time to catch up | s | timed out | 9.5 | 1 |" in text
+    assert "| time to catch up | s | timed out | 9.5 |" in text
 
 
 def test_the_readme_has_both_programs_headline_figures_and_the_losses():
     speed = load(SPEED)
     figures = [each._replace(actcd=[2] * 5, etcd=[1] * 5) for each in speed.figures]
     text = page.documents(speed._replace(figures=figures), load(FAULTS))[DOCS.parent / "README.md"]
-    assert text.count(" | 2 | 1 |\n") == 3
+    assert text.count(" | 2 | 1 | ") == 3
     assert "sequential puts of a single client" in text.partition("etcd is ahead in")[2]
+
+
+def test_the_readme_shows_the_paired_factor_and_not_the_ratio_of_the_medians():
+    speed = load(SPEED)
+    figures = [each._replace(actcd=[2, 6, 8], etcd=[1, 2, 4]) for each in speed.figures]
+    text = page.documents(speed._replace(figures=figures), load(FAULTS))[DOCS.parent / "README.md"]
+    assert re.findall(r"\| 6 \| 2 \| (.*) \|", text) == ["2.00", "2.00", "0.50"]
+
+
+def test_each_table_names_the_releases_that_it_shows():
+    speed, faults = (
+        each._replace(rows=dict.fromkeys(each.rows, page_data.Conditions("", "8.0.0 (abc)", "3.7.4", 5, 2, "")))
+        for each in (load(SPEED), load(FAULTS))
+    )
+    speed.rows["mutex"] = speed.rows["mutex"]._replace(actcd="9.0.0 (def)")
+    text, readme, _ = page.documents(speed, faults).values()
+    assert re.findall(r"\| actcd (8.*?) \|", readme + text) == ["8.0.0", "8.0.0", "8.0.0 or 9.0.0", "8.0.0"]
+    assert "`mutex` had 5 rounds of actcd 9.0.0" in text
+    assert "All other rows had 5 rounds of actcd 8.0.0" in text
 
 
 def test_a_misspelt_row_is_answered_with_the_names():
