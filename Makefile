@@ -8,9 +8,9 @@ unexport PYTHONDONTWRITEBYTECODE
 
 COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 
-# Earlier versions put compiled modules next to their sources, where Python prefers them even if they are outdated.
+# Python prefers a compiled module beside its source, even an outdated one that is left in an updated checkout.
 REMOVE_OLD = find $(addprefix actcd/,actors/ services/ wal/) -name '*.so' -delete
-# Earlier versions also had all folders of actcd/ at the top level, where their bytecode keeps git from removing them.
+# Bytecode keeps git from removing a top-level folder that has moved into actcd/.
 LEFT_OVER = $(dir $(wildcard $(addsuffix /__pycache__,archive cli client core daemon extensions files net proxy storage testing)))
 REMOVE_LEFT_OVER = $(if $(LEFT_OVER),find $(LEFT_OVER) \( -name '*.pyc' -o -name 'hot_path-*.so' -o -type d -empty \) -delete)
 
@@ -99,7 +99,7 @@ test-threads: compiled ## test-e2e with a thread for each actor (dispatcher: thr
 	ACTCD_TEST_DISPATCHER=threads $(PYTEST) $(PARALLEL) 4 --suite=e2e
 
 # ACTCD_TEST_ENGINE=grpcio selects that engine for any other target.
-test-grpcio: compiled ## test-e2e in the shape of config/threads-grpcio.yaml
+test-grpcio: compiled ## test-e2e with the settings of config/threads-grpcio.yaml
 	ACTCD_TEST_DISPATCHER=threads ACTCD_TEST_ENGINE=grpcio $(PYTEST) $(PARALLEL) 4 --suite=e2e
 
 test-reference: compiled reference ## comparisons and mixed clusters with etcd 3.4 to 3.7

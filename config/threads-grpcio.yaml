@@ -1,5 +1,5 @@
-# A single member in the classic shape of an actor system: make run CONFIG=config/threads-grpcio.yaml
-# Its data is that of single-node.yaml, whose shape is faster. docs/grpcio.md lists the differences for clients.
+# A single member with a thread for each actor, and grpcio: make run CONFIG=config/threads-grpcio.yaml
+# Its data is that of single-node.yaml, which is faster. docs/grpcio.md lists the differences for clients.
 
 # Each Pykka actor has a thread and a queue of its own. By default, the actors of the hot path share one event loop.
 dispatcher: threads

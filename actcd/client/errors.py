@@ -186,9 +186,9 @@ def is_outage(error: Exception) -> bool:
 
 
 def is_passing(error: EtcdError, *, logs_in: bool) -> bool:
-    """Whether work that has succeeded before should go on after *error*.
+    """Whether *error* is transient for work that has succeeded before, which should then go on.
 
-    Certificates and passwords were right then, so their failures may pass.  So may unknown errors, as of a
+    Certificates and passwords were right then, so their failures may be transient.  So may unknown errors, as of a
     proxy.  A client that *logs_in* can replace its token.
     """
     if isinstance(error, Unauthenticated):

@@ -21,7 +21,7 @@ _FILLER: Final = b"\xff"
 def is_bad_block(error: BaseException) -> bool:
     """Return whether the file of *error* still cannot be read, although its disk works. Reads the whole file.
 
-    A passing error is no bad block, and neither is a failed write, or the outage of a whole device.
+    A transient error is no bad block, and neither is a failed write, or the outage of a whole device.
     """
     if not (isinstance(error, OSError) and error.errno == errno.EIO and error.filename):
         return False

@@ -166,7 +166,7 @@ class Segment:
         self._ahead = 0, b""  # a writer keeps hundreds of segments open after their merge
 
     def digests(self, first_revision: int, last_revision: int) -> dict[int, int]:
-        """Return the digests that the segment has of these revisions. Segments of the first release get them here."""
+        """Return the digests that the segment has of these revisions. Segments from before 0.1.0 get them here."""
         if self._digest_blocks is None:
             return digests_of(self.rows(first_revision, last_revision))
         return {

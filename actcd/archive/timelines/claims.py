@@ -50,7 +50,7 @@ class Claim(NamedTuple):
 def read_claim(objects: Objects, timeline: int) -> Claim | None:
     """Return the claim in `writer.json`; None if there is none, an empty one if it is damaged. Raises ObjectsError.
 
-    Timeline 0 stands for the whole archive, which writers of the first release lock.
+    Timeline 0 stands for the whole archive, which writers from before 0.1.0 lock.
     """
     return _read(objects, _path(timeline))
 

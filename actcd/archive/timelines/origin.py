@@ -41,7 +41,7 @@ def origin_path(timeline: int) -> str:
 
 
 def read_origin(objects: Objects, timeline: int) -> Origin | None:
-    """Return the origin; None if it is missing, as in archives of the first release, or damaged."""
+    """Return the origin; None if it is missing, as in archives from before 0.1.0, or damaged."""
     try:
         found = json.loads(objects.get(origin_path(timeline)))
         position, cluster_id = Position(*map(int, found["position"])), int(found.get("cluster_id", 0))

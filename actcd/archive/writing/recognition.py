@@ -176,7 +176,7 @@ def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Ti
     own = [line for line in lines if ((line.origin and line.origin.cluster_id) or owner_id) == cluster_id]
     tips = [_with_added_claim(objects, read_tip(objects, line)) for line in own]
     tips = [tip for tip in tips if tip.line.origin or tip.known.revision]  # any store would fit the others
-    # Without positions, a restored store would revive an abandoned timeline of the first release.
+    # Without positions, a restored store would revive an abandoned timeline from before 0.1.0.
     tips = [tip for tip in tips if tip.known.position.log_index or tip is tips[-1]]
     found = _closest_match(source, objects, tips)
     # The timeline of a copy also matches if only this store's users have changed since.

@@ -55,7 +55,7 @@ class Retries:
             self._logged.clear()
 
     async def persist(self, attempt: Callable[[], Awaitable[T]], deadline_s: Callable[[], float] | None = None) -> T:
-        """Return the result of *attempt*, which is repeated after passing errors until *deadline_s*."""
+        """Return the result of *attempt*, which is repeated after transient errors until *deadline_s*."""
         while True:
             try:
                 result = await attempt()

@@ -56,7 +56,7 @@ class Retries:
             self._logged.clear()
 
     def persist(self, attempt: Callable[[], T], deadline_s: Callable[[], float] | None = None) -> T:
-        """Return the result of *attempt*, which is repeated after passing errors until *deadline_s*."""
+        """Return the result of *attempt*, which is repeated after transient errors until *deadline_s*."""
         while True:
             try:
                 result = attempt()

@@ -1,4 +1,4 @@
-"""Archives on bad days: lost disks, copies beside production, lost rights; and archives of the first release."""
+"""Archives on bad days: lost disks, copies beside production, lost rights; and archives from before 0.1.0."""
 
 import json
 import shutil

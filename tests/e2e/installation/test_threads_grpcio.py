@@ -1,4 +1,4 @@
-"""Members in the shape of config/threads-grpcio.yaml. `make test-grpcio` runs the whole suite e2e in it."""
+"""Members with the settings of config/threads-grpcio.yaml. `make test-grpcio` runs the whole suite e2e with them."""
 
 import asyncio
 import gc

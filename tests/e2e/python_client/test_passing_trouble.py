@@ -1,4 +1,4 @@
-"""Each long-lived object of the client under each passing fault: afterwards it works, or has reported a real loss.
+"""Each long-lived object of the client under each transient fault: afterwards it works, or reports a real loss.
 
 Each object is a generator, which opens it, yields for the fault, and then checks it. lasting_commands.py has the
 rows of the commands.

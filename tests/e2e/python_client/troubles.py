@@ -1,4 +1,4 @@
-"""A member that clients log in to in several ways, and the passing faults that it can have."""
+"""A member that clients log in to in several ways, and the transient faults that it can have."""
 
 import os
 import signal

@@ -155,7 +155,7 @@ class UpkeepActor(Job):
         reason = upkeep.base_reason(timeline.without(faults), order.time_ms, world.options.base_every_s)
         if self._segment(cover.base).encrypted != (world.recipients.fingerprint if world.recipients else ""):
             reason = "the keys for encryption have changed"
-        if self._segment(cover.base).stamp.chain not in {0, order.chain}:  # the first release wrote no chains
+        if self._segment(cover.base).stamp.chain not in {0, order.chain}:  # builds before 0.1.0 wrote no chains
             reason = "the next changes would not continue the last sound base"
         if any(self._segment(each).stamp.lacks_ttls_until > cover.base.last_revision for each in cover.changes):
             reason = "the TTLs of some leases are missing"
