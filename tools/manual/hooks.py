@@ -50,7 +50,7 @@ def on_files(files: Any, config: Any) -> Any:
 def _text(path: Path) -> str:
     # A session of Python gets its own block, or the copy button would take it for output.
     text = re.sub(r"(?m)^(\$ .*\n)(?=>>> )", r"\1```\n\n```pycon\n", path.read_text())
-    if path == ROOT / "README.md":  # the start page has its introduction and its list of pages
+    if path == ROOT / "README.md":  # the start page has its introduction, and the navigation its list of pages
         return "# Quick start" + text.partition("## Quick start")[2].partition("## Documentation")[0]
     for mark, generate in GENERATED.items():
         if mark in text:
