@@ -104,7 +104,7 @@ class ExtensionActor(NodeActor[Any]):
 
     @classmethod
     def before_founding(cls, options: Any, founding: Founding) -> None:
-        """Refuse an empty start by FoundingRefused, or restore data. Called before a member founds a cluster."""
+        """Refuse an empty start by FoundingRefused, or restore data. Called before a member bootstraps a cluster."""
 
     @classmethod
     def predecessor(cls, options: Any, cluster_ids: Sequence[int], given_up: Callable[[], bool]) -> Predecessor | None:

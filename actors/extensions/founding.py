@@ -16,7 +16,7 @@ class FoundingRefused(Exception):
 
 
 class Founding(NamedTuple):
-    """A member without data that is about to found a cluster."""
+    """A member without data that is about to bootstrap a cluster."""
 
     member_count: int
     """The size of the new cluster."""

@@ -3,7 +3,7 @@
 Each peer is asked for its list of members (see core/membership/lost_data.py):
 
     this member                  the peer's list             result
-    has only its founding log    shows it as published       this member was emptied: it stops
+    has only its initial log     shows it as published       this member was emptied: it stops
     has published itself         shows it as never started   the peer lags, or is younger; its majority decides
 
 A new member accepts no peer without an answer. An established one does, because waiting could cost a majority.
@@ -85,7 +85,7 @@ class HistoryCheck:
         is_new: bool,
     ) -> None:
         self.is_new = is_new
-        """Whether this member has only its founding log. Until that changes, it must not propose its publication."""
+        """Whether this member has only its initial log. Until that changes, it must not propose its publication."""
         self.is_active = True
         self._node = node
         self._cluster_id = f"{cluster_id:x}"

@@ -37,7 +37,7 @@ class Proposals:
     def __init__(self, node: RaftNode, ticks_max: int, *, is_new: bool) -> None:
         """Proposers wait for at most *ticks_max*."""
         self.is_new = is_new
-        """Whether this member has only its founding log, and must not propose yet."""
+        """Whether this member has only its initial log, and must not propose yet."""
         self._node = node
         self._ticks_max = ticks_max
         self._tick_count = 0

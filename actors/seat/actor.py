@@ -47,7 +47,7 @@ EAGER_S: Final = 10.0
 """For so long the pause is short. A wait that lasts longer is a warning."""
 
 REFUSAL_S: Final = 30.0
-"""After this time, an empty seat that was not allowed to found a cluster tries again."""
+"""After this time, an empty seat that was not allowed to bootstrap a cluster tries again."""
 
 ECHO_S: Final = 10.0
 """Interval at which a member asks its own address. A clone may have started while the original was down."""

@@ -36,7 +36,7 @@ DOWNGRADE_KEY = b"downgrade"
 
 
 def cluster_id_of(members: Iterable[MemberId]) -> int:
-    """Return the cluster id, derived from the founding members. It stays the same when members change."""
+    """Return the cluster id, derived from the initial members. It stays the same when members change."""
     return first_64_bits(b"".join(member.to_bytes(8, "big") for member in sorted(members)))
 
 

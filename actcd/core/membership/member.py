@@ -42,7 +42,7 @@ class Member(NamedTuple):
 
     @classmethod
     def new(cls, name: str, peer_urls: Iterable[str], token: str) -> Member:
-        """Return a founding member of the cluster identified by *token*."""
+        """Return an initial member of the cluster identified by *token*."""
         urls = tuple(sorted(peer_urls))
         return cls(member_id_of(urls, token=token), urls, name=name)
 
@@ -78,7 +78,7 @@ class Member(NamedTuple):
 
 
 def member_id_of(peer_urls: Iterable[str], *, token: str = "", now_s: int | None = None) -> MemberId:
-    """Return the id of a member with these URLs: a founding member of the cluster *token*, or one added at *now_s*."""
+    """Return the id of a member with these URLs: an initial member of the cluster *token*, or one added at *now_s*."""
     hashed = "".join(sorted(peer_urls)) + token + ("" if now_s is None else str(now_s))
     return MemberId(first_64_bits(hashed.encode()))
 

@@ -22,5 +22,5 @@ def successor_id(former_id: int, chance: Random) -> int:
 
 
 def are_related(one_id: int, other_id: int) -> bool:
-    """Return whether both clusters go back to the same founding."""
+    """Return whether both clusters go back to the same bootstrap."""
     return (one_id & _LOWER_HALF) == (other_id & _LOWER_HALF)

@@ -161,7 +161,7 @@ def _start(own: Report, survey: Survey) -> Start | Vote | Become | MoveAside | W
 def _start_shared_restore(own: Report, survey: Survey) -> Start | Vote | MoveAside | Wait:
     """Each such restore computes the same ids. So one seat starts alone with new ones, and the others join it.
 
-    It needs the votes of a majority. A seat keeps its vote, so that one which starts late founds no second cluster.
+    It needs the votes of a majority. A seat keeps its vote, so that a late one bootstraps no second cluster.
     """
     if not own.vote and any(_keeps_restored_ids(answer, own) for answer in survey.answers.values()):
         return Start(survey.cluster_ids, keeps_ids=True)

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 def first_entries(members: Iterable[Member]) -> Bootstrap:
-    """Return the entries that add the founding *members*."""
+    """Return the entries that add the initial *members*."""
     return bootstrap(
         {
             member.id: encode_conf_change(ConfChange(ConfChangeType.ADD_NODE, member.id, context=member.to_json()))

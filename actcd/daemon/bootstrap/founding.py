@@ -1,4 +1,4 @@
-"""Asks the extensions before a member founds an empty cluster, and moves data that one of them restores into place."""
+"""Asks the extensions before a member bootstraps an empty cluster, and installs data that one of them restores."""
 
 from __future__ import annotations
 

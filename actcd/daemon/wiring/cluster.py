@@ -105,7 +105,7 @@ def make_checks(config: Config, booted: BootstrappedServer) -> CheckSchedule:
 
 
 def _may_have_begun_unequal(booted: BootstrappedServer) -> bool:
-    """Return whether the member has peers, and its log still begins with the founding, or an alarm is unresolved."""
+    """Return whether the member has peers, and its log still begins with the bootstrap, or an alarm is unresolved."""
     is_young = booted.is_founder or booted.is_restored or (booted.restarted and not booted.snapshot_index)
     has_alarm = (WHOLE_CLUSTER, Alarm.CORRUPT) in booted.applier.active_alarms()
     return len(booted.known or booted.applier.cluster.members) != 1 and (is_young or has_alarm)
@@ -222,7 +222,7 @@ def spawn_seat(
     booted = wiring.booted
     wiring.spawn(
         SeatActor,
-        # A restored member has only the founding entries, too, but also a snapshot.
+        # A restored member has only the initial entries, too, but also a snapshot.
         own=seat.own._replace(
             id=wiring.member_id, cluster_id=booted.metadata.cluster_id, is_blank=not booted.snapshot_index
         ),
