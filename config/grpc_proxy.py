@@ -65,7 +65,7 @@ class ProxyFlags:
     key_file: str = flag("Key of that certificate.", TEXT, "")
     trusted_ca_file: str = flag("CA certificate that verifies clients, who then must have a certificate.", TEXT, "")
     client_crl_file: str = flag("Certificate revocation list for clients.", TEXT, "")
-    listen_cipher_suites: str = flag("Cipher suites for clients, separated by commas.", TEXT, "")
+    listen_cipher_suites: str = flag("Cipher suites for clients, separated by commas.", TEXT, "", adds_up=True)
     auto_tls: bool = flag("Whether to generate a server certificate.", SWITCH, False)
     self_signed_cert_validity: int = flag("Validity of the generated certificate, in years.", UNSIGNED, 1)
     tls_min_version: str = flag("Oldest TLS version for clients: TLS1.2 or TLS1.3.", VERSION, "TLS1.2")

@@ -80,6 +80,7 @@ def test_flags_are_read_as_etcd_reads_them() -> None:
         30.0,
         True,
     )
+    assert read_flags(["start", "--listen-cipher-suites=a", "--listen-cipher-suites=b"]).listen_cipher_suites == "a,b"
     assert read_flags(["start"]) == ProxyFlags()
     words = read_flags(["start", "--help"]).text.split()
     assert all(f"--{name.replace('_', '-')}" in words for name in ProxyFlags.__slots__)
