@@ -16,6 +16,7 @@ from actcd.daemon.process.pprof import PROFILES
 from actcd.net.http_proxy import proxies_in
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import Routes
+from actcd.proxy.grpcproxy.upstream.connections import limits_of
 from actcd.proxy.tcpproxy.tcp_proxy import TcpProxy
 from tests.e2e.given_settings import as_config, as_flags
 from tests.e2e.harness import initial_cluster
@@ -39,11 +40,11 @@ VALUES = LIMITS | {
     "advertise-client-url": ("proxy:1", "ProxyServerActor.settings.advertise_client_url"),
     "auto-tls": (True, {"NativeListener.security.tls.files.certificate.name": "cert.pem"}),
     "data-dir": ("data", "self_signed.folder.parent.parent.name"),
-    "dial-keepalive-time": ("15s", {"UpstreamActor.settings.keepalive_time_s": 15}),
-    "dial-keepalive-timeout": ("16s", {"UpstreamActor.settings.keepalive_timeout_s": 16}),
+    "dial-keepalive-time": ("15s", {"upstream_limits.ping_after_s": 15}),
+    "dial-keepalive-timeout": ("16s", {"upstream_limits.ping_timeout_s": 16}),
     "endpoints-auto-sync-interval": ("17s", {"UpstreamActor.settings.sync_interval_s": 17}),
     "experimental-leasing-prefix": ("l/", {"ProxyServerActor.settings.leasing_prefix": b"l/"}),
-    "max-recv-bytes": (1800, "UpstreamActor.settings.receive_bytes_max"),
+    "max-recv-bytes": (1800, "upstream_limits.message_bytes_max"),
     "max-send-bytes": (1900, "UpstreamActor.settings.send_bytes_max"),
     "namespace": ("n/", {"ProxyServerActor.settings.namespace": b"n/"}),
     "resolver-prefix": ("r/", "RegistryActor.settings.resolver_prefix"),
@@ -55,7 +56,7 @@ SWITCHES = {
     "enable-pprof": (True, {"ProxyServerActor.settings.profiles": PROFILES}),
     "experimental-enable-grpc-logging": (True, "ProxyServerActor.settings.log_calls"),
     "experimental-serializable-ordering": (True, "ProxyServerActor.settings.ordered"),
-    "permit-without-stream": (True, "UpstreamActor.settings.keepalive_when_idle"),
+    "permit-without-stream": (True, "upstream_limits.pings_when_idle"),
     "proxy-from-environment": (True, {"UpstreamActor.settings.proxies.https": proxies_in(ENVIRONMENT).https}),
 }
 OWN_TESTS = {
@@ -104,6 +105,7 @@ def recorder(monkeypatch, tmp_path):
 
     def run_plan(make_plan, logger):
         plan = make_plan(lambda: False)
+        made.calls["upstream_limits"] = limits_of(plan.upstream)
         with plan.listeners[0].socket:
             grpc_proxy.assemble(plan, None, None, None, logger)
             made.calls["ProxyServerActor"].make_engine(Routes({}, {}), None)
@@ -140,7 +142,7 @@ def test_each_value_arrives(server, recorder, command, table):
 
 def test_each_switch_changes_its_own_place_and_no_other(server, recorder):
     for name in SWITCHES:
-        start(grpc_proxy, server, {name: True})
+        start(grpc_proxy, server, {name: True, "dial-keepalive-time": "9s"})  # which permit-without-stream needs
         assert recorder.arrived(SWITCHES) == {name}
 
 
