@@ -118,6 +118,8 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         loaded = load(flags, environ, machine)
     except ConfigError as refused:
         lines = tuple(str(fault) for fault in refused.faults)
+        if word and not word.startswith("-") and word not in COMMAND_NAMES:
+            lines += (f'there is no command "{word}"',)
         if not word.startswith("-") and (near := nearest(word, {*COMMAND_NAMES, *PROXIES, CHECK_CONFIG}, 0.6)):
             lines += (f"did you mean 'actcd {near}'?",)
         if refused.exit_code == EXIT_SYNTAX:

@@ -135,6 +135,7 @@ def test_help_and_version_are_commands_too() -> None:
     assert isinstance(mistyped, Refused)
     assert mistyped.lines == (
         '"hashkw" is not a valid flag',
+        'there is no command "hashkw"',
         "did you mean 'actcd hashkv'?",
         "'actcd --help' lists the commands and flags",
     )
