@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import pytest
 
+from actcd.net.ports import reserve_port
 from actcd.proto.rpc_pb2 import LeaseGrantRequest
 from actcd.testing import Cluster
 from actcd.testing.control import ControlServer
@@ -151,23 +152,23 @@ def test_requests_of_web_pages_are_rejected(control: Control, headers: dict[str,
 
 
 USES_IT = """
-import os, sys, urllib.request
+import os, sys, urllib.request, actcd
 members = urllib.request.urlopen(os.environ["ACTCD_CONTROL"] + "/members")
 print(os.environ["ETCD_ENDPOINTS"].count("http://"), members.status)
+with actcd.Client(os.environ["ETCD_ENDPOINTS"], timeout=60) as client:
+    print(os.environ["ACTCD_CONTROL"], client.get("greeting").value)
 sys.exit(3)
 """
 
 
-def test_a_program_gets_the_cluster_in_its_environment() -> None:
+def test_a_program_gets_the_cluster_in_its_environment(tmp_path: Path) -> None:
     """The program gets the members and the API in its environment, and the command returns its exit code."""
-    ran = run(
-        [*actcd().command, "dev", "--members", "1", "--", sys.executable, "-c", USES_IT],
-        capture_output=True,
-        text=True,
-        timeout=60.0,
-        check=False,
-    )
-    assert (ran.stdout, ran.returncode) == ("1 200\n", 3), ran.stderr
+    (data := tmp_path / "keys.yaml").write_text("greeting: hello")
+    with closing(reserve_port()) as reserved:
+        port = reserved.getsockname()[1]
+        command = [*actcd().command, "dev", "--members", "1", f"--control={port}", f"--data={data}", "--"]
+        ran = run([*command, sys.executable, "-c", USES_IT], capture_output=True, text=True, timeout=60.0, check=False)
+    assert (ran.stdout, ran.returncode) == (f"1 200\nhttp://127.0.0.1:{port} b'hello'\n", 3), ran.stderr
 
 
 def test_discovery_does_not_lead_a_program_to_another_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
