@@ -14,6 +14,9 @@ from actcd.cli.signals import end_on
 _IGNORED: Final = ("SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGPROF", "SIGXCPU", "SIGIO", "SIGPWR")
 """Signals that end a process by default, but not one in Go.  The real-time signals are others."""
 
+EXIT_BROKEN_PIPE = 141
+"""What a shell reports for a program that SIGPIPE has ended, as it ends the client commands."""
+
 
 def prepare_process() -> None:
     _open_standard_streams()
@@ -53,3 +56,8 @@ def _hide_interpreter() -> None:
         setproctitle(" ".join(sys.argv))
         setthreadtitle("etcd")
     del os.environ["SPT_NOENV"]
+
+
+def give_up_output() -> None:
+    """Keep the interpreter's last flush from reporting a closed pipe, and from changing the exit code."""
+    sys.stdout = sys.stderr = None

@@ -25,6 +25,7 @@ from actcd.cli.commands.arguments import (
     check_config,
     parse,
 )
+from actcd.cli.process import EXIT_BROKEN_PIPE, give_up_output
 from actcd.config.errors import EXIT_REFUSED
 from actcd.core.secret import without_secrets
 from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
@@ -41,16 +42,17 @@ def main() -> NoReturn:
     """Run the command line, and exit."""
     if sys.flags.optimize:
         sys.exit("actcd does not run under python -O: its assertions protect your data")
-    act = action(parse(sys.argv[1:], os.environ))
+    command = parse(sys.argv[1:], os.environ)
+    act = action(command)
     gc.freeze()
     gc.enable()
-    code = 0
+    code = 0 if isinstance(command, ShowHelp | ShowVersion) else EXIT_BROKEN_PIPE  # unless it comes to its end
     try:
         code = act()
         if sys.stdout is not None:
             sys.stdout.flush()
     except BrokenPipeError:  # the reader, such as head, has closed the pipe
-        sys.stdout = None  # otherwise the interpreter would report an error when it flushes the output
+        give_up_output()
     sys.exit(code)
 
 

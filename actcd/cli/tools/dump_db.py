@@ -167,6 +167,7 @@ DUMP_DB = Command(
             _iterate,
             (_PATH, Word("BUCKET", "Name of a bucket, from list-bucket")),
             (_LIMIT, _REVERSE, _RAW, _VALUES, _WRITE_OUT, LOCK_TIMEOUT),
+            is_listing=True,
             examples=(
                 "actcd dump-db iterate-bucket default.etcd key --reverse --limit 10",
                 "actcd dump-db iterate-bucket backup.db authRoles",

@@ -238,6 +238,7 @@ DUMP_LOG = Command(
     _dump,
     (Word("PATH", "A data directory, or a folder with .wal files", optional=True),),
     (_WAL_DIR, _START, _END, _TYPES, _VALUES, _RAW, _WRITE_OUT),
+    is_listing=True,
     examples=(
         "actcd dump-log default.etcd",
         "actcd dump-log default.etcd --entry-type txn,conf_change --start-index 1000",

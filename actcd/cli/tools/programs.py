@@ -10,6 +10,7 @@ from actcd.cli.cert.command import CERT
 from actcd.cli.cluster.commands import CLUSTER
 from actcd.cli.data.convert import NotConvertible
 from actcd.cli.data.new_directory import RestoreError
+from actcd.cli.process import EXIT_BROKEN_PIPE, give_up_output
 from actcd.cli.tools.commands import BadArguments, Command, HelpWanted, Word, read
 from actcd.cli.tools.completion import completion_of
 from actcd.cli.tools.defrag import DEFRAG
@@ -75,6 +76,7 @@ REFUSALS = (
 
 def run(tool: Command, arguments: Sequence[str]) -> int:
     """Run *tool* with *arguments*, and return the exit code."""
+    has_work_left = False
     try:
         asked = read(tool, arguments)
         if isinstance(asked, HelpWanted):
@@ -82,14 +84,17 @@ def run(tool: Command, arguments: Sequence[str]) -> int:
             return 0
         command, given = asked
         assert command.run is not None, command.name
+        has_work_left = not command.is_listing
         command.run(given)
+        has_work_left = False
         sys.stdout.flush()
     except BadArguments as error:
         return _failed(error, EXIT_BAD_ARGUMENTS)
     except REFUSALS as error:
         return _failed(error, EXIT_FAILED)
     except BrokenPipeError:
-        return _left_alone()
+        give_up_output()
+        return EXIT_BROKEN_PIPE if has_work_left else 0
     except OSError as error:
         return _failed(error_text(error), EXIT_FAILED)
     except KeyboardInterrupt:
@@ -100,9 +105,3 @@ def run(tool: Command, arguments: Sequence[str]) -> int:
 def _failed(error: object, exit_code: int) -> int:
     sys.stderr.write(f"Error: {without_secrets(str(error))}\n")
     return exit_code
-
-
-def _left_alone() -> int:
-    """Handle a closed pipe, as with ``| head``, without an error from the interpreter's last flush."""
-    sys.stdout = None
-    return 0

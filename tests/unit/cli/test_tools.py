@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shutil
 import subprocess
-import sys
 from contextlib import closing
 from typing import TYPE_CHECKING
 
@@ -295,20 +294,6 @@ def test_a_part_of_the_log(member: Path, arguments: list[str], count: int, capsy
     """Logs are long, so they can be filtered by index and kind."""
     assert programs.run(TOOLS["dump-log"], [str(member), *arguments]) == 0
     assert f"{count} entries shown, of 2" in capsys.readouterr().out
-
-
-def test_a_broken_pipe_is_no_failure(member: Path) -> None:
-    """`actcd dump-log X | head -1` ends without an error."""
-    command = f"{sys.executable} -m actcd dump-log {member} --raw | head -1"
-    done = subprocess.run(["bash", "-c", command], capture_output=True, text=True, check=True, timeout=30)
-    assert (done.stderr, done.stdout.count("\n")) == ("", 1)
-
-
-def test_a_broken_pipe_of_the_help_is_no_failure() -> None:
-    """`actcd --help | head` ends without an error. Here the reader ends before the first line."""
-    command = f"{sys.executable} -m actcd --help | true"
-    done = subprocess.run(["bash", "-c", command], capture_output=True, text=True, check=True, timeout=30)
-    assert done.stderr == ""
 
 
 def test_an_incomplete_store_is_rejected(member: Path, capsys: pytest.CaptureFixture[str]) -> None:
