@@ -199,7 +199,10 @@ def _cover_higher_version(store: Store, log: MemberLog, wal_dir: Path, snap_dir:
     it is older than one of the versions.  A running member saves such a snapshot itself, but it may have been killed
     before.
     """
-    version = Cluster.load(store.bucket_items).version
+    try:
+        version = Cluster.load(store.bucket_items).version
+    except (MalformedMember, ValueError) as error:
+        raise NotConvertible(f"it contains an invalid member: {error}") from error
     if not any(is_lower(version, _version_in(entry)) for entry in log.entries if entry.index <= store.applied_index):
         return
     headers = ResponseHeaders(log.metadata.cluster_id, log.metadata.node_id)

@@ -179,6 +179,11 @@ def _save_copy(config: Config, copy: SeatFolder, path: Path, end_index: int) -> 
                 applier.apply([entry], booted.raft.term)
             except (OSError, StorageError, plyvel.Error):  # the fault of a disk, not of the entry
                 raise
+            except MemoryError:  # perhaps the fault of this machine, so a person decides
+                raise NotUsable(
+                    f"too little memory to apply entry {entry.index}. Allow more, or give up this entry and all later "
+                    f"ones with `actcd snapshot save --data-dir DIR --end-index {entry.index}`"
+                ) from None
             except Exception as error:
                 raise _Unappliable(entry.index, error) from error
             applier.take_effects()

@@ -2,26 +2,33 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import os
+from contextlib import closing
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
 import pytest
+import structlog
 
+from actcd.cli.client import program
 from actcd.cli.commands.arguments import RunTool, parse
 from actcd.cli.data.new_directory import NewDirectory
 from actcd.cli.tools import programs
 from actcd.cli.tools.programs import EXIT_BAD_ARGUMENTS, EXIT_FAILED
 from actcd.cli.tools.snapshot import SNAPSHOT, format_status
+from actcd.core.apply.applier import Applier
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
-from actcd.core.raft.messages import HardState
+from actcd.core.raft.messages import Entry, EntryType, HardState
 from actcd.core.sizes import human_size
-from actcd.daemon.bootstrap.datadir import RESTORE_WORK
+from actcd.core.wire.varint import field
+from actcd.daemon.bootstrap.datadir import RESTORE_WORK, take
 from actcd.files.filesystem import PosixFileSystem
 from actcd.files.unfinished import Unfinished
+from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.status import Status, read_status
 from actcd.storage.leveldb import open_leveldb
@@ -43,6 +50,10 @@ STATUS = Status(hash=0xFE01CF57, revision=10, key_count=7, size_bytes=2_125_824,
 
 def run(arguments: list[str]) -> int:
     return programs.run(SNAPSHOT, arguments)
+
+
+def save(path, flag):
+    return program.run(["snapshot", "save", str(path), flag], {})
 
 
 @pytest.fixture
@@ -219,17 +230,18 @@ def test_a_store_is_not_restored_over_itself(snapshot: Path, tmp_path: Path) -> 
     assert store.read_bytes() == snapshot.read_bytes()
 
 
-def test_a_newer_cluster_version_is_dropped(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize("version", ["3.8.0", "next"])
+def test_a_newer_cluster_version_is_dropped(tmp_path, capsys, version):
     """Members agree on a version that all of them know.
 
     A snapshot of a newer etcd would have one that none of them knows.
     """
     path = make_snapshot(
-        tmp_path, {Bucket.CLUSTER: (b"clusterVersion", b"3.8.0"), Bucket.META: (b"storageVersion", b"3.8.0")}
+        tmp_path, {Bucket.CLUSTER: (b"clusterVersion", version.encode()), Bucket.META: (b"storageVersion", b"3.8.0")}
     )
     assert read_status(path).version == "3.8.0"
     assert run(["restore", str(path), f"--data-dir={tmp_path / 'data'}"]) == 0
-    assert "from a cluster of version 3.8.0" in capsys.readouterr().err
+    assert f"from a cluster of version {version}" in capsys.readouterr().err
     backend = open_leveldb(tmp_path / "data" / "member" / "db")
     store = Store.open(backend)
     left = (store.bucket_get(Bucket.CLUSTER, b"clusterVersion"), store.bucket_get(Bucket.META, b"storageVersion"))
@@ -252,6 +264,8 @@ def test_missing_files_are_named(tmp_path: Path, capsys: pytest.CaptureFixture[s
     """A misspelt name is the most common mistake."""
     assert run(["status", str(tmp_path / "none")]) == EXIT_FAILED
     assert capsys.readouterr().err == f"Error: {tmp_path / 'none'}: No such file or directory\n"
+    assert save(tmp_path / "none" / "s.db", "--endpoints=127.0.0.1:1") == EXIT_FAILED
+    assert capsys.readouterr().err == f"Error: {tmp_path / 'none'}: No such file or directory\n"
 
 
 def test_a_running_restore_is_not_disturbed_by_a_second_one(snapshot, tmp_path, capsys):
@@ -273,3 +287,94 @@ def test_a_repeated_restore_removes_no_log_that_a_member_has_used(snapshot, tmp_
         0 if term == 1 else EXIT_FAILED
     )
     assert any(wal.glob("*.wal"))
+
+
+def test_du_names_a_file_with_an_invalid_record(tmp_path, capsys):
+    store = Store.open(MemoryBackend())
+    transaction = store.transaction()
+    transaction.put(b"key", b"value")
+    transaction.end()
+    store.flush()
+    export(store.view(), path := tmp_path / "db")
+    ((_, record),) = store.view().revisions()
+    path.write_bytes(path.read_bytes().replace(record, b"\xff" * len(record)))
+    assert program.run(["du", f"--from={path}"], {}) == EXIT_FAILED
+    assert f"{path} contains an invalid record" in capsys.readouterr().err
+
+
+@pytest.fixture
+def stopped(snapshot, tmp_path):
+    """A data directory at revision 3, whose log ends with entry 1."""
+    assert run(["restore", str(snapshot), f"--data-dir={tmp_path / 'data'}"]) == 0
+    return tmp_path / "data"
+
+
+def append(data_dir, *requests):
+    wal, _ = WriteAheadLog.open(data_dir / "member" / "wal", PosixFileSystem(), (1, 1))
+    with closing(wal):
+        entries = [Entry(1, index, EntryType.NORMAL, each) for index, each in enumerate(requests, 2)]
+        wal.append(entries, HardState(1, 0, entries[-1].index))
+
+
+@pytest.mark.parametrize(
+    ("error", "revision", "text"),
+    [
+        (KeyError("a bug"), 4, "Entry 3 cannot be applied: KeyError: 'a bug'.\nThe snapshot lacks the entries 3 to 4"),
+        (OSError(errno.EIO, "the disk fails"), None, "the disk fails"),
+        (MemoryError(), None, "too little memory to apply entry 3"),
+    ],
+)
+def test_a_save_leaves_out_entries_only_for_their_own_fault(stopped, monkeypatch, capsys, error, revision, text):
+    """The entry fails after its change, which must not reach the snapshot."""
+    append(stopped, *[InternalRaftRequest(put={"key": b"k"}).SerializeToString()] * 3)
+    apply, saved = Applier.apply, stopped.with_name("saved")
+
+    def fail_at_3(applier, entries, term):
+        apply(applier, entries, term)
+        if entries[0].index == 3:
+            raise error
+
+    monkeypatch.setattr(Applier, "apply", fail_at_3)
+    assert save(saved, f"--data-dir={stopped}") == (0 if revision else EXIT_FAILED)
+    assert text in "".join(capsys.readouterr())
+    assert (read_status(saved).revision if saved.exists() else None) == revision
+
+
+def test_a_running_member_is_not_saved_from_its_files(stopped, monkeypatch, capsys):
+    monkeypatch.setattr("actcd.cli.data.recover._LOCK_TIMEOUT_S", 0.001)
+    with closing(take(stopped, "", structlog.get_logger())):
+        assert save(stopped.with_name("saved"), f"--data-dir={stopped}") == EXIT_FAILED
+    assert "is in use: stop its member first" in capsys.readouterr().err
+
+
+def migrate(data_dir, target):
+    return programs.run(programs.TOOLS["migrate"], [f"--data-dir={data_dir}", f"--to={target}"])
+
+
+def test_a_request_of_the_v2_api_is_not_taken_for_a_cluster_version(stopped):
+    """Its id contains the bytes of that field's tag."""
+    append(stopped, b"\x08\xa2\x51" + field(b"\x12", b"QGET") + field(b"\x1a", b"/1/a"))
+    with closing(Store.open(open_leveldb(stopped / "member" / "db"))) as store:
+        store.advance(2, 1)
+        store.flush()
+    assert migrate(stopped, "etcd") == 0
+
+
+@pytest.mark.parametrize(
+    ("target", "bucket", "key", "text"),
+    [
+        ("actcd", Bucket.MEMBERS, b"1", "invalid member"),
+        ("etcd", Bucket.MEMBERS, b"1", "invalid member"),
+        ("actcd", Bucket.CLUSTER, b"clusterVersion", "its cluster version is odd"),
+    ],
+)
+def test_invalid_data_is_not_migrated(stopped, capsys, target, bucket, key, text):
+    own, etcds = stopped / "member" / "db", stopped / "member" / "snap" / "db"
+    with closing(Store.open(open_leveldb(own))) as store:
+        store.bucket_put(bucket, key, b"odd")
+        store.flush()
+        if target == "actcd":
+            export(store.view(), etcds)
+    assert migrate(stopped, target) == EXIT_FAILED
+    assert text in capsys.readouterr().err
+    assert etcds.exists() == (target == "actcd")
