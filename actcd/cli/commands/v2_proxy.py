@@ -99,16 +99,17 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
         opened.pop_all()
     for url in config.member.listen_client_urls:
         logger.info("listening for client requests on", address=str(url))
+    upstream = Upstream(endpoints=tuple(map(address_of, urls)), tls=tls, sync_interval_s=SYNC_S, proxies=proxies)
+    limits = client_limits(config)
+    # max-request-bytes only raises the proxy's limits. The members enforce their own.
     return ProxyPlan(
-        upstream=Upstream(
-            endpoints=tuple(address_of(url) for url in urls), tls=tls, sync_interval_s=SYNC_S, proxies=proxies
-        ),
+        upstream=upstream._replace(send_bytes_max=max(upstream.send_bytes_max, config.member.max_request_bytes)),
         front=ProxyOptions(
             profiles=PROFILES if config.metrics.enable_pprof else {},
             read_only=config.own.proxy == "readonly",
             http=http_options(config, ListenerRole.ALL, logger),
         ),
-        limits=client_limits(config)._replace(receive_message_bytes_max=RECEIVE_BYTES_MAX),
+        limits=limits._replace(receive_message_bytes_max=max(limits.receive_message_bytes_max, RECEIVE_BYTES_MAX)),
         listeners=listeners,
         metrics_listeners=metrics_listeners,
         fetching=transport.dialling if secure_members else None,
@@ -122,7 +123,7 @@ def _listeners(config: Config, urls: Sequence[Url], transport: MemberTls, opened
         by_address.setdefault(url.address, []).append(url)
     return [
         ProxyListener(
-            opened.enter_context(listen(same[0], beside=urls)),
+            opened.enter_context(listen(same[0], reuse_port=config.member.socket_reuse_port, beside=urls)),
             client_security(config, same, ListenerRole.ALL, transport),
         )
         for same in by_address.values()

@@ -26,7 +26,14 @@ from tests.support.dns_server import resolver_of, serving
 
 pytestmark = [pytest.mark.e2e, needs_sources]
 
-PARTS = (NativeListener, TcpProxy, (grpc_proxy, "make_logger"), (grpc_proxy, "self_signed"), (v2_proxy, "make_logger"))
+PARTS = (
+    NativeListener,
+    TcpProxy,
+    (grpc_proxy, "make_logger"),
+    (grpc_proxy, "self_signed"),
+    (v2_proxy, "make_logger"),
+    (v2_proxy, "listen"),
+)
 ENVIRONMENT = {"HTTPS_PROXY": "http://127.0.0.1:1"}
 """Connections to loopback addresses never use this proxy."""
 
@@ -84,7 +91,13 @@ PROXY_ON = LIMITS | {
     "enable-grpc-gateway": (False, "ProxyServerActor.settings.http.gateway"),
     "enable-pprof": SWITCHES["enable-pprof"],
     "log-level": ("error", "make_logger.settings.log_level"),
-    "max-request-bytes": (512 << 10, {"ProxyServerActor.settings.http.message_bytes_max": 1 << 20}),
+    "max-request-bytes": (
+        15 << 19,
+        "UpstreamActor.settings.send_bytes_max",
+        {"ProxyServerActor.settings.http.message_bytes_max": 8 << 20},
+        {"NativeListener.limits.receive_message_bytes_max": 8 << 20},
+    ),
+    "socket-reuse-port": (True, "listen.reuse_port"),
     "peer-proxy-from-environment": SWITCHES["proxy-from-environment"],
     "proxy": ("readonly", {"ProxyServerActor.settings.read_only": True}),
 }
