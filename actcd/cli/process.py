@@ -14,7 +14,7 @@ from actcd.cli.signals import end_on
 _IGNORED: Final = ("SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGPROF", "SIGXCPU", "SIGIO", "SIGPWR")
 """Signals that end a process by default, but not one in Go.  The real-time signals are others."""
 
-EXIT_BROKEN_PIPE = 141
+EXIT_BROKEN_PIPE: Final = 141
 """What a shell reports for a program that SIGPIPE has ended, as it ends the client commands."""
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import sys
 import time
 from contextlib import ExitStack
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from actcd.cli.commands.grpc_proxy import RECEIVE_BYTES_MAX, ProxyListener, ProxyPlan, ProxyStartError, run_plan
@@ -103,7 +104,7 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
     limits = client_limits(config)
     # max-request-bytes only raises the proxy's limits. The members enforce their own.
     return ProxyPlan(
-        upstream=upstream._replace(send_bytes_max=max(upstream.send_bytes_max, config.member.max_request_bytes)),
+        upstream=replace(upstream, send_bytes_max=max(upstream.send_bytes_max, config.member.max_request_bytes)),
         front=ProxyOptions(
             profiles=PROFILES if config.metrics.enable_pprof else {},
             read_only=config.own.proxy == "readonly",

@@ -203,6 +203,7 @@ def completion_of(program: Callable[[], Command]) -> Command:
         "Print a shell script that completes actcd's commands, flags and their values.",
         run,
         (Word("SHELL", "bash, zsh or fish", choices=("bash", "zsh", "fish")),),
+        is_listing=True,
         examples=(
             "source <(actcd completion bash)",
             "actcd completion zsh > ~/.zfunc/_actcd",

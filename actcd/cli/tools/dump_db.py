@@ -159,6 +159,7 @@ DUMP_DB = Command(
             _list,
             (_PATH,),
             (_WRITE_OUT, LOCK_TIMEOUT),
+            is_listing=True,
             examples=("actcd dump-db list-bucket default.etcd -w table",),
         ),
         Command(
