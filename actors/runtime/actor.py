@@ -174,6 +174,9 @@ class NodeActor(pykka.ThreadingActor, Generic[M]):
         except Exception as error:
             self._dispatcher.fatal(type(self).__name__, error)
             raise
+        except SystemExit as error:  # it would end the thread silently
+            self._dispatcher.fatal(type(self).__name__, error)
+            raise RuntimeError(error) from error
 
     actor_inbox: Mailbox
     actor_ref: NodeRef[M] = cast("NodeRef[M]", None)

@@ -12,10 +12,14 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import pykka
 import pytest
 
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Reply, Tick
+from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import NodeActor, StartupProbe
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
+from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher
+from actcd.actors.runtime.worker import WorkerActor
+from actcd.core.mvcc.backend import JobCancelled
 from tests.actors.dispatcher import TestDispatcher
 from tests.support.fakes import FakeMailbox
 
@@ -37,10 +41,10 @@ class Hop(NamedTuple):
 class Recorder(NodeActor[Any]):
     """Records its setup, its messages and its teardown."""
 
-    def __init__(self, dispatcher: Dispatcher, journal: list[Any], fail_on: object = None) -> None:
+    def __init__(self, dispatcher: Dispatcher, journal: list[Any], fail_on: object = None, error=RuntimeError) -> None:
         super().__init__(dispatcher)
         self._journal = journal
-        self._fail_on = fail_on
+        self._fail_on, self._error = fail_on, error
 
     def setup(self) -> None:
         self._note("setup")
@@ -57,7 +61,7 @@ class Recorder(NodeActor[Any]):
     def _note(self, what: object) -> None:
         self._journal.append(what)
         if what == self._fail_on:
-            raise RuntimeError(f"asked to fail on {what}")
+            raise self._error(f"asked to fail on {what}")
 
 
 class Precious:
@@ -172,10 +176,15 @@ def test_a_stop_waits_for_earlier_messages_and_drops_later_ones(house: House) ->
 
 
 @pytest.mark.parametrize("moment", ["setup", "told", "teardown"])
-def test_an_exception_is_fatal_whenever_it_happens(house: House, moment: str) -> None:
+@pytest.mark.parametrize(
+    ("house", "error"),
+    [*((each, RuntimeError) for each in ("loop", "thread", "test")), ("thread", SystemExit)],
+    indirect=["house"],
+)
+def test_an_exception_is_fatal_whenever_it_happens(house, moment, error):
     """Pykka ignores exceptions in setup and teardown. A node must end instead."""
     journal: list[Any] = []
-    ref = Recorder.start(house.dispatcher, journal, fail_on=moment)
+    ref = Recorder.start(house.dispatcher, journal, fail_on=moment, error=error)
     house.settle(ref)
     ref.tell("told")
     house.settle(ref)
@@ -191,6 +200,26 @@ def test_the_end_of_a_loop_by_an_exception_is_fatal():
     dispatcher.loop.call_soon_threadsafe(sys.exit)
     assert crashes.get(timeout=WAIT_S) == ("Under test", SystemExit)
     dispatcher.close()
+
+
+def test_an_exception_in_a_job_of_the_loop_is_fatal():
+    crashes = SimpleQueue()
+    dispatcher = LoopDispatcher(lambda name, error: crashes.put((name, type(error))), "Under test")
+    steps = (1 / 0 for _ in "x")
+    dispatcher.loop.call_soon_threadsafe(lambda: dispatcher.scheduler.run(steps, crashes.put, UPKEEP, at_once=False))
+    assert crashes.get(timeout=WAIT_S) == ("Scheduler", ZeroDivisionError)
+    dispatcher.close()
+
+
+def test_a_job_that_the_stop_has_cancelled_is_no_crash_and_no_success(house):
+    def cancelled():
+        raise JobCancelled
+
+    ref, replies = WorkerActor.start(house.dispatcher), FakeMailbox()
+    for token, job in enumerate((cancelled, int)):
+        ref.tell(Work(token=token, job=job, reply_to=replies))
+    house.stop(ref)
+    assert (house.crashes, replies.messages) == ([], [Reply(1, 0)])
 
 
 def test_a_crashed_actor_handles_no_more_messages(house: House) -> None:

@@ -1,5 +1,6 @@
 """How an entry's options become the arguments of an extension's constructor."""
 
+import inspect
 import threading
 from dataclasses import dataclass, field
 
@@ -47,6 +48,13 @@ def test_two_missing_options_are_not_taken_for_the_dispatcher_and_the_node(make)
 @pytest.mark.parametrize("make", [PassesOn, PassesOnWithComments])
 def test_the_dispatcher_and_the_node_may_have_any_names(make):
     assert read_constructor(make, {})[1] is make
+
+
+def test_a_constructor_without_a_source_file_gets_the_dispatcher_and_the_node():
+    """As at Python's prompt."""
+    names = {"ExtensionActor": ExtensionActor}
+    exec(compile(inspect.getsource(PassesOn), "<stdin>", "exec"), names)
+    assert read_constructor(names["PassesOn"], {})[1] is names["PassesOn"]
 
 
 def test_a_copy_of_options_shares_no_collection():

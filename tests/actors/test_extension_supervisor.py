@@ -765,3 +765,28 @@ def test_a_removed_extension_is_not_restarted_after_its_back_off() -> None:
     house.dispatcher.later.advance(BACK_OFF_MAX_S)
     house.run()
     assert (len(house.scripts[0].instances), house.journal) == (1, ["probe0 teardown"])
+
+
+def test_a_failing_on_failure_prevents_neither_the_teardown_nor_the_restart() -> None:
+    house = House()
+    house.probe().on_failure = lambda *_: 1 / 0
+    house.crash(RuntimeError("the cause"))
+    assert (house.journal, house.state()["state"]) == (["probe0 teardown"], "backing off")
+
+
+def test_an_extension_that_gets_no_thread_is_started_later(monkeypatch) -> None:
+    def refuse(_thread):
+        raise RuntimeError("can't start new thread")
+
+    house = House()
+    house.crash(RuntimeError("the cause"))
+    house.dispatcher.later.advance(BACK_OFF_MAX_S)
+    house.tell()
+    with monkeypatch.context() as patch:
+        patch.setattr("threading.Thread.start", refuse)
+        house.dispatchers.pop().launch()
+    house.run()
+    assert "can't start new thread" in house.dispatcher.logged("an extension crashed")[-1]["error"]
+    house.dispatcher.later.advance(BACK_OFF_MAX_S)
+    house.run()
+    assert house.state()["state"] == "running"

@@ -13,18 +13,19 @@ from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, R
 from actcd.actors.messages.lease import KeepAlive
 from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, Send, StepAck
-from actcd.actors.messages.raft import QueryRaft, SetTransport, Step, Unreachable
+from actcd.actors.messages.raft import QueryRaft, SetTransport, SnapshotStatus, Step, Unreachable
 from actcd.actors.messages.serve import Drain, KeepAliveResults, StartServing
 from actcd.actors.peer_transport.actor import BATCHES_PER_ACK, UNTAKEN_BATCHES_MAX, PeerTransportActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.membership import v2store
 from actcd.core.membership.member import Member
+from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.raft.messages import ConfState, Message, MessageType, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, MemberId, Term
 from actcd.files.filesystem import DISK
 from actcd.net.rafthttp.headers import Identity
 from actcd.net.rpc import HttpRequest
-from actcd.storage.bbolt.export import export
+from actcd.storage.bbolt.export import Export, export
 from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.support.entries import CLUSTER, MEMBER, make_applier
 from tests.support.fakes import FakeMailbox, FakeResponder
@@ -129,7 +130,7 @@ class Transport:
                 raft=self.raft,
                 lease=self.lease,
                 worker=self.worker,
-                make_export=no_export,
+                make_export=Export,
                 fs=DISK,
                 snap_folder=folder,
                 timeout_s=7.0,
@@ -169,10 +170,6 @@ class Transport:
         for inspect in self.apply.of(LocalQuery):
             answer_query(inspect, applier)
         self.turn(lambda: None)
-
-
-def no_export(_view: object) -> Any:
-    raise AssertionError("no test asks for it")
 
 
 @pytest.fixture
@@ -235,10 +232,12 @@ class Upload:
         self.answers.append(status)
 
 
-def receive_snapshot(transport: Transport, store: bytes, term: int = 1) -> Upload:
+def receive_snapshot(transport: Transport, store: bytes, term: int = 1, tree: bytes = b"") -> Upload:
     """Receive a snapshot at index 9 from the leader of *term*, with the file *store*."""
     voters = (MemberId(1), MemberId(2))
-    snapshot = Snapshot(SnapshotMetadata(ConfState(voters), Index(9), Term(1)), v2store.dump((), (), "3.6.0", 9))
+    snapshot = Snapshot(
+        SnapshotMetadata(ConfState(voters), Index(9), Term(1)), tree or v2store.dump((), (), "3.6.0", 9)
+    )
     message = Message(MessageType.SNAPSHOT, voters[0], voters[1], Term(term), snapshot=snapshot)
     sink, upload = transport.actor.open_sink(message), Upload()
     sink.write(store)
@@ -305,11 +304,37 @@ def test_a_rejected_snapshot_does_not_remove_another(transport: Transport, expor
     assert names(transport.folder) == ["0000000000000009.snap.db"]
 
 
-def test_an_invalid_snapshot_leaves_nothing(transport: Transport) -> None:
+@pytest.mark.parametrize("invalid", ["store", "tree"])
+def test_an_invalid_snapshot_leaves_nothing(transport, exported, invalid):
     """The sender starts again with another file."""
-    upload = receive_snapshot(transport, b"no database")
+    upload = receive_snapshot(transport, **{"store": exported, invalid: b"{"})
     work_off(transport)
     assert (upload.answers, names(transport.folder)) == ([500], [])
+
+
+@pytest.mark.parametrize("free_bytes", [[0], [1 << 40, 0]], ids=["at the start", "later"])
+def test_a_snapshot_without_space_is_rejected_with_a_line_in_the_log(transport, exported, monkeypatch, free_bytes):
+    answers = iter(free_bytes)
+    monkeypatch.setattr(DISK, "free_bytes", lambda _: next(answers))
+    monkeypatch.setattr("actcd.storage.received_snapshot.LOOK_EVERY_BYTES", 1)
+    with pytest.raises(OSError, match="No space"):
+        receive_snapshot(transport, exported)
+    [line] = transport.dispatcher.logged("rejected a snapshot")
+    assert "No space" in line["reason"]
+
+
+def test_a_store_that_cannot_be_exported_fails_only_its_transfer(transport, monkeypatch):
+    monkeypatch.setattr("actcd.actors.peer_transport.outgoing_snapshots.SNAPSHOT_RETRY_S", 0)
+    transport.actor._outgoing._links, applier = transport.links, make_applier()
+    applier.store.bucket_put(Bucket.AUTH_ROLES, b"x" * 40_000, b"")
+    applier.store.flush()
+    transport.tell(Send([Message(MessageType.SNAPSHOT, OTHER, MEMBER, Term(1), snapshot=applier.raft_snapshot())]))
+    transport.turn(lambda: answer_query(transport.apply.last(LocalQuery), applier))
+    while transport.worker.messages:
+        work_off(transport)
+    [line] = transport.dispatcher.logged("could not send a snapshot")
+    assert "a key of 40000" in line["reason"]
+    assert transport.raft.last(SnapshotStatus) == SnapshotStatus(OTHER, ok=False)
 
 
 def test_connections_follow_applied_changes(transport: Transport) -> None:

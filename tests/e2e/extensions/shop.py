@@ -29,5 +29,7 @@ class Shop(Puppet):
     @stream("/shop.Shop/Echo")
     def echo(self, opened, message):
         if isinstance(message, RequestMessage):
+            if not message.payload:
+                raise Refused("nothing to echo")
             self.node.send_to_client(opened, message.payload)
             self.node.finish(opened)

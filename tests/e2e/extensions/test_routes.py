@@ -4,10 +4,10 @@ import json
 import socket
 
 import pytest
-from google.protobuf.wrappers_pb2 import StringValue
+from google.protobuf.wrappers_pb2 import BytesValue, StringValue
 from prometheus_client import Counter, Gauge, Histogram
 
-from actcd.client import Client, PermissionDenied, Unauthenticated
+from actcd.client import Client, EtcdError, PermissionDenied, Unauthenticated
 from actcd.extension import ObservedCalls, PageRequest
 from actcd.testing import ExtensionError, Node
 from tests.e2e.extensions.helpers import WAIT_S, Puppet, ask, entry, logged
@@ -88,6 +88,16 @@ def test_methods_and_streams_need_a_login(node):
         assert list(user.stream("/shop.Shop/Echo", asked, response=StringValue)) == [asked]
         with pytest.raises(PermissionDenied):
             user.call("/shop.Shop/Read", StringValue(value="secret"), response=StringValue)
+
+
+def test_an_undecodable_or_refused_message_fails_only_its_call(node):
+    shop = Shop.at(node)
+    with Client(node.endpoint, token=node.token) as user:
+        with pytest.raises(EtcdError, match="Error parsing message"):
+            user.call("/shop.Shop/Read", BytesValue(value=b"\xff"), response=StringValue)
+        with pytest.raises(EtcdError, match="nothing to echo"):
+            list(user.stream("/shop.Shop/Echo", StringValue(), response=StringValue))
+    assert Shop.at(node) is shop
 
 
 def test_listed_routes_are_open_with_a_warning_until_the_operator_closes_them(node):

@@ -1,18 +1,24 @@
 """Damaged files of the store: every read reports the damage, and none returns less than there is."""
 
+import errno
 import os
 import shutil
 from contextlib import closing
 from functools import partial
+from pathlib import Path
 
 import pytest
 
+from actcd.core.mvcc.key_encoding import record_key
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.watch.history import History
+from actcd.files.errors import finds_space
+from actcd.files.filesystem import DISK
 from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_errors import store_errors
-from actcd.storage.schema import DamagedRecord, StorageError
+from actcd.storage.leveldb_files import as_log
+from actcd.storage.schema import DamagedRecord, DamagedStore, StorageError
 from tests.support.linux import needs_linux
 
 KEYS_COUNT = 3000
@@ -146,3 +152,70 @@ def test_nothing_is_written_into_a_folder_that_has_replaced_that_of_the_store(fi
     assert list(filled.iterdir()) == []
     with closing(open_leveldb(old)) as backend:
         assert backend.get(b"c1") == b"1"
+
+
+def failing(number):
+    def fail(*_arguments, **_options):
+        raise OSError(number, os.strerror(number))
+
+    return fail
+
+
+def test_records_are_read_without_a_mapping_and_an_unreadable_file_is_named(filled, monkeypatch):
+    with closing(open_leveldb(filled)) as backend:
+        view = Store.open(backend).view()
+        monkeypatch.setattr("mmap.mmap", failing(errno.ENOMEM))
+        assert b"000007" in backend.get(record_key(8, 0))
+        monkeypatch.setattr(os, "pread", failing(errno.EIO))
+        with pytest.raises(StorageError, match=r"cannot read .*\.records: Input/output error"):
+            READS["a snapshot"](view)
+
+
+def test_an_error_in_the_search_for_a_damaged_table_is_no_damage(filled, monkeypatch):
+    """A damaged member would be rebuilt."""
+    monkeypatch.setattr(Path, "read_bytes", failing(errno.EMFILE))
+    with pytest.raises(StorageError, match=r"\.ldb: Too many open files") as raised, store_errors(filled):
+        raise plyvel.Error(b"unknown")
+    assert not isinstance(raised.value, DamagedStore)
+
+
+def test_a_manifest_of_another_program_is_named_and_kept(filled):
+    [manifest] = filled.glob("MANIFEST-*")
+    manifest.write_bytes(foreign := as_log(b"\x63\x01"))
+    with pytest.raises(DamagedStore, match=f"{manifest.name} was not written by LevelDB"):
+        open_leveldb(filled)
+    assert manifest.read_bytes() == foreign
+
+
+def test_a_store_opens_after_an_opening_whose_sync_has_failed(filled, monkeypatch):
+    monkeypatch.setattr("actcd.storage.leveldb_opening.sync_path", failing(errno.EIO))
+    with pytest.raises(OSError, match="Input/output") as _raised:  # its traceback would keep LevelDB's lock
+        open_leveldb(filled)
+    monkeypatch.undo()
+    with closing(open_leveldb(filled)) as backend:
+        assert READS["a count"](Store.open(backend).view()) == KEYS_COUNT
+
+
+@pytest.mark.parametrize("step", ["records.cleaning.sync_path", "leveldb.LevelDbBackend._write_rows"])
+def test_a_defragmentation_that_finds_the_disk_full_leaves_no_file_and_all_records(filled, monkeypatch, step):
+    with closing(open_leveldb(filled)) as backend:
+        backend.write([(record_key(2, 0), None)])
+        records, files = list(backend.scan(b"r", b"s")), list(filled.glob("records/*.records"))
+        monkeypatch.setattr(f"actcd.storage.{step}", failing(errno.ENOSPC))
+        assert not finds_space(backend.compact)
+        backend.collect_garbage()
+        assert list(filled.glob("records/*.records")) == files
+        monkeypatch.undo()
+        backend.compact()
+        assert not files[0].exists()
+    with closing(open_leveldb(filled)) as backend:
+        assert list(backend.scan(b"r", b"s")) == records
+
+
+def test_a_log_that_leveldb_deletes_after_its_listing_fails_no_write_on_a_nearly_full_disk(tmp_path, monkeypatch):
+    with closing(open_leveldb(tmp_path / "db")) as backend:
+        (tmp_path / "db" / "000001.log").symlink_to("deleted")
+        monkeypatch.setattr(DISK, "free_bytes", lambda _: 10 << 20)
+        backend.write([(b"c1", b"1")], sync=True)
+        assert (backend.get(b"c1"), list(tmp_path.glob("db/*.ldb"))) == (b"1", [])
+        assert backend.size_bytes() == max(tmp_path.glob("db/*.log")).stat().st_size
