@@ -185,7 +185,7 @@ def is_outage(error: Exception) -> bool:
     return isinstance(error, OutcomeUnknown | TooManyRequests | LeaseLost)
 
 
-def is_passing(error: EtcdError, *, logs_in: bool) -> bool:
+def is_transient(error: EtcdError, *, logs_in: bool) -> bool:
     """Whether *error* is transient for work that has succeeded before, which should then go on.
 
     Certificates and passwords were right then, so their failures may be transient.  So may unknown errors, as of a

@@ -98,7 +98,7 @@ class LobbyActor(NodeActor[LobbyMessage]):
         if request.path == REPORT_PATH:
             serve_report(request, responder, self._describe)
         else:
-            responder.reply(503, [PLAIN, NO_SNIFF], b"this seat is not a member now\n")
+            responder.reply(503, [PLAIN, NO_SNIFF], b"this member is not part of a cluster now\n")
 
     def _answer_probe(self, request: HttpRequest, responder: HttpResponder) -> None:
         def with_samples(samples: Sequence[Sample]) -> None:

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 M = TypeVar("M", bound=Message)
 A = TypeVar("A", bound=Message)
 
-PASSING_ERRORS: Final = frozenset(
+TRANSIENT_ERRORS: Final = frozenset(
     each.text for each in (AuthOldRevision, MemberBehind, RequestTimeout, TooManyRequests)
 )
 REPEAT_S: Final = 0.2
@@ -242,7 +242,7 @@ class StepRunner:
             if step.is_bid:
                 self._gone, self._call = True, None
                 self._failed(unmapped(status))
-            elif step.method == RANGE and self._caller.is_admitted and status.message in PASSING_ERRORS:
+            elif step.method == RANGE and self._caller.is_admitted and status.message in TRANSIENT_ERRORS:
                 self._node.call_later(REPEAT_S, partial(self._ask, step))
             else:
                 self._take(unmapped(status))

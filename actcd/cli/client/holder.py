@@ -38,7 +38,7 @@ class Holder(Tenure):
             try:
                 place = self._begin(value, None)
             except EtcdError as error:
-                if not (isinstance(error, LeaseOverdue) or (self._has_waited and retries.is_passing(error))):
+                if not (isinstance(error, LeaseOverdue) or (self._has_waited and retries.is_transient(error))):
                     raise
                 retries.pause(error)
         return place.served_revision

@@ -124,7 +124,7 @@ class AsyncElection(AsyncTenure):
                 if not is_wanted():
                     break
                 # A refusal of the first request, or of the job's, shows a mistake of the program.
-                is_refusal = not all(retries.is_passing(each) or isinstance(each, _OF_THE_STORE) for each in errors)
+                is_refusal = not all(retries.is_transient(each) or isinstance(each, _OF_THE_STORE) for each in errors)
                 if is_refusal and (place is not None or not has_access):
                     raise
                 with suppress(Closed):

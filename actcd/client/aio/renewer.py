@@ -10,7 +10,7 @@ from actcd.client.aio.callbacks import notify
 from actcd.client.aio.caller import Caller
 from actcd.client.aio.retries import Retries
 from actcd.client.drivers.aio import Background, Cancelled, Job, Lock, Signal, interrupts_client, now
-from actcd.client.errors import Closed, EtcdError, LeaseNotFound, is_passing
+from actcd.client.errors import Closed, EtcdError, LeaseNotFound, is_transient
 from actcd.client.forks import note_fork
 from actcd.client.lease_clock import Unanswered
 from actcd.client.log import logger, report
@@ -126,7 +126,7 @@ class Renewer:
         try:
             await self._revoke(lease, REVOKE_TIMEOUT_S)
         except EtcdError as error:
-            if not is_passing(error, logs_in=self._calls.settings.logs_in):
+            if not is_transient(error, logs_in=self._calls.settings.logs_in):
                 raise
             self._revoke_later(lease)
         except Cancelled:

@@ -11,7 +11,7 @@ from actcd.client.aio.retries import Retries
 from actcd.client.conditions import Condition
 from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import current, now
-from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, NotHeld, is_passing
+from actcd.client.errors import Closed, Compacted, EtcdError, LeaseLost, NotHeld, is_transient
 from actcd.client.items import encode, name_of, prefix_end
 from actcd.client.log import logger, warn_once
 from actcd.client.recipes import created_at, is_first, revision_of
@@ -220,7 +220,7 @@ class AsyncTenure:
         try:
             return not (await self._connections.within(0).txn(request, repeatable=True)).succeeded
         except EtcdError as error:
-            if isinstance(error, Closed) or is_passing(error, logs_in=self._connections.calls.settings.logs_in):
+            if isinstance(error, Closed) or is_transient(error, logs_in=self._connections.calls.settings.logs_in):
                 return False  # the lease has lasted until now
             raise
 

@@ -219,7 +219,7 @@ class Cache(Startable, Mapping[str, Item]):
                     break
                 except Exception as error:  # noqa: BLE001 - also from the program's hook
                     self._watch = None
-                    if isinstance(error, EtcdError) and not (retries.is_passing(error) or self._has_ended()):
+                    if isinstance(error, EtcdError) and not (retries.is_transient(error) or self._has_ended()):
                         self.error = error
                     self._loaded.set()
                     self._changed.set()

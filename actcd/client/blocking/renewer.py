@@ -11,7 +11,7 @@ from actcd.client.blocking.callbacks import notify
 from actcd.client.blocking.caller import Caller
 from actcd.client.blocking.retries import Retries
 from actcd.client.drivers.blocking import Background, Cancelled, Job, Lock, Signal, interrupts_client, now
-from actcd.client.errors import Closed, EtcdError, LeaseNotFound, is_passing
+from actcd.client.errors import Closed, EtcdError, LeaseNotFound, is_transient
 from actcd.client.forks import note_fork
 from actcd.client.lease_clock import Unanswered
 from actcd.client.log import logger, report
@@ -127,7 +127,7 @@ class Renewer:
         try:
             self._revoke(lease, REVOKE_TIMEOUT_S)
         except EtcdError as error:
-            if not is_passing(error, logs_in=self._calls.settings.logs_in):
+            if not is_transient(error, logs_in=self._calls.settings.logs_in):
                 raise
             self._revoke_later(lease)
         except Cancelled:

@@ -7,7 +7,7 @@ import math
 from typing import TYPE_CHECKING, TypeVar
 
 from actcd.client.drivers.blocking import now
-from actcd.client.errors import Closed, EtcdError, is_outage, is_passing, pause_after
+from actcd.client.errors import Closed, EtcdError, is_outage, is_transient, pause_after
 from actcd.client.log import logger, report
 
 if TYPE_CHECKING:
@@ -27,9 +27,9 @@ class Retries:
         self._failures_count = 0
         self._logged: set[tuple[type[Exception], bool]] = set()
 
-    def is_passing(self, error: EtcdError) -> bool:
+    def is_transient(self, error: EtcdError) -> bool:
         """Whether *error* may end without a change of the program or of its permissions."""
-        return is_passing(error, logs_in=self._caller.settings.logs_in)
+        return is_transient(error, logs_in=self._caller.settings.logs_in)
 
     def pause(self, error: Exception, deadline_s: float = math.inf) -> None:
         """Log the first error of each kind, and wait before the next attempt; raises Closed.
@@ -62,7 +62,7 @@ class Retries:
                 result = attempt()
             except EtcdError as error:
                 until_s = math.inf if deadline_s is None else deadline_s()
-                if not self.is_passing(error) or now() >= until_s:
+                if not self.is_transient(error) or now() >= until_s:
                     raise
                 self.pause(error, until_s)
             else:

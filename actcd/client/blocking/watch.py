@@ -203,7 +203,7 @@ class Watch(Startable, Generic[E]):
     def _outlast(self, error: EtcdError, deadline_s: float) -> None:
         """Pause before the next attempt; raises *error* if it will not pass, and TimeoutError after *deadline_s*."""
         self._is_interrupted, self._is_denied = True, False
-        may_pass = self._retries.is_passing(error) if self._is_started else is_outage(error)
+        may_pass = self._retries.is_transient(error) if self._is_started else is_outage(error)
         if not (may_pass or isinstance(error, Closed)):
             raise error
         try:

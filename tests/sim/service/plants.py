@@ -50,7 +50,7 @@ PLANTS = {
     "refuse-inner-steps": Plant(
         "follower-sync-outlasts-requests",
         "a call for a lock",
-        "actcd.services.concurrency.runner.PASSING_ERRORS",
+        "actcd.services.concurrency.runner.TRANSIENT_ERRORS",
         frozenset(),
     ),
     "clean-up-once": Plant(
