@@ -20,7 +20,7 @@ MODULES: Final = (
     "client/**/*.py",
     "core/__init__.py",
     "core/watch_position.py",
-    *(f"files/{name}.py" for name in ("__init__", "datasync", "errors", "replace", "streams", "unfinished")),
+    *(f"files/{name}.py" for name in ("__init__", "datasync", "errors", "paths", "replace", "streams", "unfinished")),
     "net/__init__.py",
     "net/dialing.py",
     "net/keep_alive.py",

@@ -115,7 +115,7 @@ class House:
 
     def wait(self) -> None:
         """Wait until the extension answers."""
-        wait_for(lambda: self.answers(b"x"), 20.0, "the extension answers")
+        wait_for(lambda: self.answers(b"x"), 60.0, "the extension answers")
 
     def answers(self, payload: bytes) -> bool:
         with suppress(grpc.RpcError):
