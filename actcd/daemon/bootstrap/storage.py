@@ -39,7 +39,8 @@ from actcd.daemon.bootstrap.errors import BootstrapError, InconsistentData
 from actcd.daemon.bootstrap.existing_cluster import expect_new, expect_no_majority, match_member_id
 from actcd.daemon.bootstrap.first_log import first_entries
 from actcd.daemon.process.system import resolve
-from actcd.files.errors import DISK_FULL_ERRNOS, finds_space
+from actcd.files.bad_blocks import is_bad_block
+from actcd.files.errors import DISK_FULL_ERRNOS, error_text, finds_space
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.received_snapshot import discard_received, replace_store, snapshot_path
 from actcd.storage.reserve import ReserveFile
@@ -425,6 +426,11 @@ def _taken_over(
             raise BootstrapError(
                 f"the disk has no space to install the snapshot {received}, which this member needs: "
                 f"{error.strerror}. Free some space, and start the member again. Do not delete that file"
+            ) from error
+        if isinstance(error, OSError) and not is_bad_block(error):
+            raise BootstrapError(
+                f"cannot install the snapshot {received}, which this member needs: {error_text(error)}. Correct that, "
+                "and start the member again. Do not delete the snapshot"
             ) from error
         raise (BootstrapError if isinstance(error, OSError) else InconsistentData)(
             f"the snapshot {received}, which this member needs, cannot be read: {error}. Restore the data directory, "

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -13,7 +15,7 @@ from actcd.config.urls import parse_initial_cluster, parse_urls
 from actcd.core.apply.conf_state import encode_conf_state
 from actcd.core.membership.change import add_member_change
 from actcd.core.membership.member import Member
-from actcd.core.mvcc.key_encoding import Bucket, record_key
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket, record_key
 from actcd.core.mvcc.record import tagged
 from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState
 from actcd.core.types import Index, MemberId, Term
@@ -21,8 +23,11 @@ from actcd.daemon.bootstrap.datadir import DataDirectory, take
 from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.existing_cluster import RemoteCluster
 from actcd.daemon.bootstrap.storage import BootstrapEnv, BootstrappedServer, bootstrap_storage
+from actcd.daemon.seats.damage import damage_in
 from actcd.files.filesystem import PosixFileSystem
+from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.received_snapshot import snapshot_path
 from actcd.wal.codec import encode_conf_change
 
 if TYPE_CHECKING:
@@ -168,3 +173,38 @@ def test_unusable_data_has_a_clear_error(tmp_path: Path, bucket: Bucket, key: by
     for _ in range(2):
         with pytest.raises(BootstrapError, match=text):
             booted(tmp_path, configured())
+
+
+@pytest.mark.parametrize(
+    ("fault", "advice"),
+    [
+        (errno.ENOSPC, "Free some space, and start the member again. Do not delete that file"),
+        (errno.EIO, "Input/output error. Correct that, and start the member again. Do not delete the snapshot"),
+        (None, "cannot be read: .* Restore the data directory"),
+    ],
+)
+def test_an_installation_that_fails_is_repeated_unless_its_snapshot_is_damaged(tmp_path, monkeypatch, fault, advice):
+    node, directory = start = booted(tmp_path, configured())
+    node.applier.apply(node.raft.log.entries(1, 4), Term(1))
+    node.applier.store.flush(sync=True)
+    snapshot, backend = node.applier.raft_snapshot(), node.applier.store.backend
+    export(node.applier.store.view(), received := snapshot_path(directory.snap, 3), with_hash=True)
+    node.snapshots.save(snapshot)
+    node.wal.append((), None, snapshot)
+    backend.write([(APPLIED_INDEX, None)], sync=True)
+    stopped(start)
+
+    def fail(*_, **__):
+        raise OSError(fault, os.strerror(fault), str(received))
+
+    if fault:
+        monkeypatch.setattr("actcd.storage.received_snapshot.import_into", fail)
+    else:
+        os.truncate(received, 100)
+    with pytest.raises(BootstrapError, match=advice) as refused:
+        booted(tmp_path, configured())
+    assert bool(damage_in(refused.value, [tmp_path])) == (not fault)
+    if fault:
+        monkeypatch.undo()
+        stopped(start := booted(tmp_path, configured()))
+        assert len(start[0].applier.cluster.members) == 3
