@@ -173,7 +173,7 @@ def has_unfinished_restore(root: Path) -> bool:
 def _refuse_etcds(root: Path, wal_dir: str | Path) -> None:
     store = root / "member" / "snap" / "db"
     try:
-        if not store.is_file():
+        if not exists(store) or store.is_dir():
             return
     except OSError as error:
         raise DataDirectoryError(f"cannot read the data directory {root}: {store}: {error.strerror}") from error

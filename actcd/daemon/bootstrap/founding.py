@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.files.datasync import sync_path
+from actcd.files.filesystem import exists, files_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -36,19 +37,19 @@ def consult_extensions(
         return
     # Each new folder is on the file system of its destination, which may be a mount point.
     new_dir, new_wal = directory.member / "restoring", directory.wal / "restoring"
-    if not directory.db.exists():
+    if not exists(directory.db):
         for folder in (new_dir, new_wal):  # left by an interrupted attempt
             shutil.rmtree(folder, ignore_errors=True)
         ask_extensions(config, extensions, new_dir, new_wal, given_up, logger)
-        if new_wal.exists():
+        if exists(new_wal):
             for file in (new_dir / "member" / "snap").iterdir():
                 file.replace(directory.snap / file.name)
             sync_path(directory.snap)
             (new_dir / "member" / "db").replace(directory.db)
             sync_path(directory.member)
-    if new_wal.exists():  # last, because the log decides whether there is data; also after a crash right before this
+    if exists(new_wal):  # last, because the log decides whether there is data; also after a crash right before this
         # Newest first: a log without its beginning is refused, but one without its end would be used.
-        for segment in sorted(new_wal.glob("*.wal"), reverse=True):
+        for segment in reversed(files_in(new_wal, "*.wal")):
             segment.replace(directory.wal / segment.name)
             sync_path(directory.wal)
         for folder in (new_dir, new_wal):
@@ -78,7 +79,7 @@ def ask_extensions(
     founding = Founding(len(clustering.initial_cluster), flags, *folders, given_up, logger, bool(config.seats.members))
     try:
         for each in extensions:
-            if not new_wal.exists():
+            if not exists(new_wal):
                 each.make.before_founding(each.options, founding)
     except FoundingRefused as refused:
         if given_up():

@@ -21,7 +21,7 @@ from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.types import Index, MemberId
 from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
 from actcd.daemon.seats.folder import Ids
-from actcd.files.filesystem import PosixFileSystem, files_in
+from actcd.files.filesystem import PosixFileSystem, exists, files_in
 from actcd.proto.rpc_pb2 import AlarmMember, AlarmType
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_errors import store_errors
@@ -71,7 +71,7 @@ def provisional_cluster(folder: SeatFolder) -> Provisional | None:
     except (_HasRun, SnapshotNotFound, WalCorrupt):  # the start reports damage
         return None
     log.close()
-    return Provisional(replay.metadata.cluster_id, index) if (folder.member / "db").exists() else None
+    return Provisional(replay.metadata.cluster_id, index) if exists(folder.member / "db") else None
 
 
 def draw_ids(folder: SeatFolder, former_id: int, name: str = "") -> int:

@@ -219,3 +219,11 @@ def test_the_wal_may_lie_elsewhere(tmp_path: Path) -> None:
     assert directory.wal.is_dir()
     assert not (directory.member / "wal").exists()
     directory.close()
+
+
+@pytest.mark.parametrize(("name", "text"), [("snap/db", "read the data directory"), ("lock", "open the lock file")])
+def test_a_file_that_cannot_be_examined_does_not_count_as_missing(tmp_path, name, text):
+    (tmp_path / "member" / "snap").mkdir(parents=True)
+    (path := tmp_path / "member" / name).symlink_to(path)
+    with pytest.raises(DataDirectoryError, match=f"cannot {text} .*{name}: Too many levels"):
+        taken(tmp_path)

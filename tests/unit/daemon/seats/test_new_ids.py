@@ -71,3 +71,11 @@ def test_a_member_that_has_voted_keeps_its_ids(tmp_path):
     with closing(log):
         log.append((), HardState(2, replay.metadata.node_id, 1))
     assert not provisional_cluster(folder)
+
+
+def test_a_store_that_cannot_be_examined_does_not_keep_its_computed_ids(tmp_path):
+    folder = restored(tmp_path)
+    shutil.rmtree(store := folder.member / "db")
+    store.symlink_to(store)
+    with pytest.raises(OSError, match="Too many levels"):
+        provisional_cluster(folder)
