@@ -19,6 +19,7 @@ from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.types import Index, MemberId
+from actcd.daemon.bootstrap.errors import InconsistentData
 from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
 from actcd.daemon.seats.folder import Ids
 from actcd.files.filesystem import PosixFileSystem, exists, files_in
@@ -82,6 +83,8 @@ def draw_ids(folder: SeatFolder, former_id: int, name: str = "") -> int:
     metadata = Metadata(random_id(), successor_id(former_id, SystemRandom()))
     with store_errors(folder.member / "db"), closing(open_leveldb(folder.member / "db")) as backend:
         restored = _applier(backend, metadata)
+        if not restored.cluster.members:
+            raise InconsistentData(f"the restored store in {folder.member} has lost its contents. Restore it again")
         named = [each for each in restored.cluster.members if each.name == name]
         own = named[0] if named else restored.cluster.members[0]
         members = [own._replace(id=MemberId(metadata.node_id))]

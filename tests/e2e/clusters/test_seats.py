@@ -7,10 +7,13 @@ import ssl
 from contextlib import closing
 from http.client import HTTPConnection, HTTPSConnection
 
+import grpc
 import pytest
 
-from actcd.archive.buckets.objects import open_objects
+from actcd.archive.buckets.objects import Folder, open_objects
 from actcd.archive.format.catalog import Catalog
+from actcd.core.seats.report import State
+from actcd.daemon.seats.folder import SeatFolder
 from actcd.proto import rpc_pb2 as rpc
 from tests.e2e import small_disks
 from tests.e2e.client import connect
@@ -19,6 +22,7 @@ from tests.e2e.corrupt import change_one_byte
 from tests.e2e.forked import run_command
 from tests.e2e.harness import Server, actcd, real_etcd, reserve_port, wait_for
 from tests.e2e.seats import PATIENCE_S, Seats
+from tests.support.archives import Source
 from tests.support.pki import Authority
 from tests.support.samples import sampled
 
@@ -43,7 +47,7 @@ def complete(seats):
 
 
 def test_a_wiped_member_votes_again_under_writes(seats):
-    """5, 6 and 33: founding waits for all seats, alive. A wiped member returns with a new id."""
+    """5, 6 and 33: founding waits for all seats, alive. A wiped member returns with a new id. A renamed one waits."""
     seats.settings["extensions"] = [{"actor": "actcd.extensions.console.actor:ConsoleActor"}]
     with reserve_port() as probes:
         port = probes.getsockname()[1]
@@ -72,6 +76,10 @@ def test_a_wiped_member_votes_again_under_writes(seats):
     added = run_command(["member", "add", "d", "--peer-urls=http://127.0.0.1:1", f"--endpoints={wiped.endpoint}"], {})
     assert "follows the list" in added.stderr
     assert wiped.stop() == -signal.SIGTERM
+    wiped.data_dir.rename(seats["d"].data_dir)
+    seats.write_list("abcd".replace(wiped.name, ""), to="d")
+    seats.launch("d")
+    seats["d"].wait_for_log(f'"state":"removed","reason":"its data is that of {wiped.name}')
 
 
 @pytest.mark.extended
@@ -464,3 +472,61 @@ def test_a_name_that_is_not_listed_is_refused(seats):
     assert seats["d"].launch().wait(PATIENCE_S) == 1
     assert seats["d"].logged("name, d, is not in members (a)")
     assert not seats["d"].data_dir.exists()
+
+
+def wait_for_damage(seats):
+    seats.wait_until(lambda it: it["seats"][0]["role"] == "damaged" or seats["a"].process.poll(), "a is damaged")
+    assert seats["a"].process.poll() is None
+
+
+def test_damage_that_a_running_member_finds_is_remembered(seats):
+    seats.found("a")
+    seat = seats["a"]
+    fill(seats)
+    seat.stop()  # which writes the records
+    seat.start(PATIENCE_S)
+    flip_record(seat.data_dir)
+    with connect(seat.endpoint) as stubs, pytest.raises(grpc.RpcError):
+        stubs.maintenance.HashKV(rpc.HashKVRequest(), timeout=PATIENCE_S)
+    wait_for_damage(seats)
+    assert ".records" in SeatFolder(seat.data_dir).reason_for(State.DAMAGED)
+
+
+def empty_store(data):
+    shutil.rmtree(data / "member" / "db")
+    (data / "member" / "db").mkdir()
+
+
+@pytest.mark.parametrize("damage", sampled([lose_current, empty_store], empty_store))
+def test_a_seat_with_damaged_restored_data_waits(seats, tmp_path, damage):
+    source = Source(Folder(tmp_path / "archive"))
+    source.write((b"a", b"1"))
+    source.save()
+    run_command(["archive", "restore", source.objects.url, f"--data-dir={seats['a'].data_dir}"], {})
+    damage(seats["a"].data_dir)
+    seats.write_list("a")
+    seats.launch("a")
+    wait_for_damage(seats)
+
+
+def test_no_cluster_is_bootstrapped_during_a_restore(seats):
+    seats.write_list("a")
+    seats["a"].data_dir.mkdir()
+    with (folder := SeatFolder(seats["a"].data_dir)).staging():
+        seats.launch("a")
+        seats.wait_until(lambda status: "restore is under way" in status["waitingFor"], "it names the restore")
+    assert not folder.has_data
+
+
+@pytest.mark.extended
+def test_a_member_under_a_new_name_joins_again(seats):
+    before = seats.found("abc")
+    values, old = fill(seats, 1), seats.follower()
+    seats.values(old.name)
+    old.stop()
+    old.data_dir.rename(seats["d"].data_dir)
+    seats.write_list("abcd".replace(old.name, ""))
+    seats.launch("d")
+    seats.complete(without=[before[old.name]])
+    assert seats.values("d") == values
+    assert list(seats["d"].data_dir.glob("aside/*/member/db/CURRENT"))
