@@ -113,14 +113,15 @@ class RunningMember:
     def stop(self, signal: str = "", *, patient: bool = True) -> None:
         """Let calls in flight end, then stop everything in order.
 
-        If not *patient*, calls in flight get no response, and the other members are not notified.
+        If not *patient*, calls in flight get no response, and the other members are not notified.  After an
+        exception, actors may still use the store: call abandon(), or end the process.
         """
         self._logger.info("stopping", signal=signal)
         stop_serving(self._node, patient=patient)
-        with self._resources:
-            self.ticker.stop()
-            self._node.cancel_store_jobs()
-            self._host.stop()
+        self.ticker.stop()
+        self._node.cancel_store_jobs()
+        self._host.stop()
+        self._resources.close()
         self._logger.info("stopped")
 
     def abandon(self) -> None:

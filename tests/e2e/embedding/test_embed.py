@@ -12,17 +12,21 @@ import tempfile
 import threading
 import urllib.request
 import weakref
+from contextlib import closing
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+from unittest.mock import DEFAULT, Mock, create_autospec, patch
 
 import pytest
 
 from actcd import testing
+from actcd.actors.corruption.actor import CorruptionError
 from actcd.actors.extensions.api import ExtensionActor
 from actcd.actors.messages.extension import PageRequest, RpcRequest
 from actcd.actors.runtime.thread_dispatcher import ThreadDispatcher
 from actcd.actors.wal.actor import WalActor
+from actcd.daemon.bootstrap.datadir import DataDirectory
 from actcd.daemon.embed import Cluster, ConfigError, ManagedServer, Node, NodeError, StartError
 from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
@@ -249,6 +253,41 @@ def test_a_crash_is_reported_to_the_program() -> None:
     del host, node, failed
     gc.collect()
     assert wal() is None, "the crashed actor is still in memory"
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        "actors.metrics.MetricsActor.setup",
+        "daemon.running_member.client_places",
+        "actors.metrics.MetricsActor.teardown",
+    ],
+)
+def test_a_failed_start_or_stop_ends_the_actors_before_it_unlocks_the_data(monkeypatch, call):
+    steps = Mock()
+    for owner, name in ((ThreadDispatcher, "stop_actors"), (DataDirectory, "unlock")):
+        monkeypatch.setattr(owner, "close", spy := create_autospec(owner.close, side_effect=owner.close))
+        steps.attach_mock(spy, name)
+    monkeypatch.setattr(f"actcd.{call}", Mock(side_effect=RuntimeError("planted")))
+    with pytest.raises(NodeError, match="planted"), Node():
+        pass
+    assert [name for name, *_ in steps.mock_calls[-2:]] == ["stop_actors", "unlock"]
+
+
+def test_a_node_that_is_refused_after_its_actors_have_started_can_start_again():
+    with closing(Node()) as node:
+        refusal = patch("actcd.daemon.running_member.client_places", side_effect=CorruptionError("planted"))
+        with refusal, pytest.raises(NodeError, match="planted"):
+            node.start()
+        assert put(node.start().endpoint, b"k") == 2
+
+
+def test_an_interrupted_close_is_repeated():
+    node = Node()
+    node.close = Mock(wraps=node.close, side_effect=[KeyboardInterrupt, DEFAULT])
+    with pytest.raises(KeyboardInterrupt), node:
+        pass
+    assert not node.data_dir.exists()
 
 
 class Greeter(ExtensionActor):

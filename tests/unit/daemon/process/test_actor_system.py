@@ -149,6 +149,16 @@ def test_a_crash_in_teardown_counts(house: House) -> None:
     assert house.cause()["error"] == "RuntimeError('a failed on teardown')"
 
 
+def test_an_actor_that_does_not_stop_counts_as_crashed(house: House, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("actcd.daemon.process.actor_system.STOP_TIMEOUT_S", 0.01)
+    house.spawn("needed by the worker")
+    with (held := threading.Lock()):
+        house.host.spawn(house.host.own_thread(), WorkerActor).tell(Work(1, held.acquire, FakeMailbox()))
+        with pytest.raises(Left):
+            house.host.stop()
+    assert (house.cause()["actor"], house.journal) == ("WorkerActor", ["needed by the worker setup"])
+
+
 def test_the_first_crash_is_the_cause(house: House) -> None:
     """Later failures are consequences of the first."""
     house.host.crashed("First", RuntimeError("the cause"))
