@@ -182,3 +182,20 @@ def test_a_silent_member_delays_nothing() -> None:
 def test_without_a_response_there_is_no_cluster() -> None:
     """Ports without a member are not an error."""
     assert fetch_remote_cluster(["http://127.0.0.1:1"], timeout_s=1.0) is None
+
+
+@pytest.mark.parametrize("body", [b"<html>", b"null", b"[1]", b"[{}]", b"[" * 200_000, b"[]", b"{}"], ids=range(7))
+def test_a_response_without_members_describes_no_cluster(monkeypatch, body):
+    """A member that has just joined lists none. Its response must not prevail over those of the others."""
+    monkeypatch.setitem(PAGES, "/members", body)
+    complaints = {}
+    with member_at_work() as url:
+        assert fetch_remote_cluster([url], timeout_s=60, complain=complaints.__setitem__) is None
+    assert complaints[url].startswith("the response ")
+
+
+@pytest.mark.parametrize("body", [b"<html>", b"[]", b"{}"])
+def test_a_malformed_version_counts_as_none(monkeypatch, body):
+    monkeypatch.setitem(PAGES, "/version", body)
+    with member_at_work() as url:
+        assert fetch_remote_cluster([url], timeout_s=60, with_versions=True).versions == ()
