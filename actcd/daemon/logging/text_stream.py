@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import os
-import select
 import stat
+import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, BinaryIO, TextIO
 
 if TYPE_CHECKING:
     from actcd.daemon.logging.logger import LogStream
+
+_RETRY_S = 0.01
 
 
 def bytes_stream(stream: TextIO | None) -> LogStream:
@@ -41,7 +43,7 @@ class PipeStream:
             try:
                 line = line[os.write(self._file.fileno(), line) :]
             except BlockingIOError:
-                select.select((), (self._file,), ())
+                time.sleep(_RETRY_S)  # select() fails for descriptors above 1023, and macOS' poll() for terminals
 
     def flush(self) -> None:
         """Do nothing: there is no buffer."""

@@ -6,9 +6,10 @@ import subprocess
 import sys
 import threading
 import time
+from unittest.mock import Mock
 
 from actcd.config.schema import Logging
-from actcd.daemon.logging import backlog, logger
+from actcd.daemon.logging import backlog, logger, text_stream
 from actcd.daemon.logging.backlog import Backlog, finish_logs
 
 
@@ -114,3 +115,18 @@ else:
 
 def test_a_forked_process_writes_its_own_lines_and_none_of_its_parent():
     assert subprocess.run([sys.executable, "-c", FORKING], capture_output=True, check=True).stdout == b"child ab"
+
+
+def test_without_a_thread_the_caller_writes_its_lines(monkeypatch):
+    monkeypatch.setattr(threading.Thread, "start", Mock(side_effect=RuntimeError("can't start new thread")))
+    log = Backlog(output := io.BytesIO(), notice)
+    log.write(b"a")
+    log.write(b"b")
+    assert output.getvalue() == b"ab"
+
+
+def test_a_full_non_blocking_pipe_with_a_high_descriptor_gets_the_whole_line(monkeypatch):
+    write = Mock(side_effect=[2, BlockingIOError, 2])
+    monkeypatch.setattr(text_stream, "os", Mock(write=write))
+    text_stream.PipeStream(Mock(fileno=lambda: 5000)).write(b"line")
+    assert [call.args[1] for call in write.mock_calls] == [b"line", b"ne", b"ne"]
