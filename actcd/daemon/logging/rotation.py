@@ -69,8 +69,10 @@ class RotatingFile(RotatingLines):
         rotation = self._rotation
         if not (rotation.age_days_max or rotation.backups_max or rotation.compress):
             return
-        self._cleaner = Thread(target=clean_up, args=(self._path, rotation, self._clock()), name="log-cleaner")
-        self._cleaner.start()
+        cleaner = Thread(target=clean_up, args=(self._path, rotation, self._clock()), name="log-cleaner")
+        with contextlib.suppress(RuntimeError):  # no thread can start; the next rotation tries again
+            cleaner.start()
+            self._cleaner = cleaner
 
     def _wait_for_cleaner(self) -> None:
         if self._cleaner is not None:

@@ -11,6 +11,7 @@ import socket
 import sys
 from datetime import UTC, datetime, timedelta, timezone
 from typing import TYPE_CHECKING
+from unittest.mock import Mock
 
 import pytest
 
@@ -230,3 +231,13 @@ def test_without_a_journal(journal: socket.socket, tmp_path: Path) -> None:
     stream.flush()
     stream.close()
     assert instead.getvalue() == b"line\n"
+
+
+@pytest.mark.parametrize(("call", "error"), [("shutil.copyfileobj", OSError), ("threading.Thread.start", RuntimeError)])
+def test_without_space_or_a_thread_an_old_file_stays_uncompressed(tmp_path, monkeypatch, call, error):
+    file = RotatingFile(tmp_path / "log", Rotation(1, compress=True), lambda: NOON)
+    monkeypatch.setattr(call, Mock(side_effect=error))
+    file.write(bytes(MB))
+    file.write(b"\n")
+    file.close()
+    assert sorted(path.stat().st_size for path in tmp_path.iterdir()) == [1, MB]
