@@ -6,7 +6,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from actcd.core.expiry import Expiry
-from actcd.net.tls.pem import CERTIFICATE, blocks
+from actcd.net.tls.pem import CERTIFICATE, blocks, tidy
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -54,7 +54,7 @@ def _periods(content: bytes) -> list[tuple[int, int]]:
     from actcd.net.tls.chains import Authorities  # loads a large library, which only TLS needs
 
     try:
-        parsed = list(Authorities(blocks(content, CERTIFICATE)).parsed())
+        parsed = list(Authorities(blocks(tidy(content), CERTIFICATE)).parsed())
     except ValueError:
         return []
     return [(max(int(each.until.timestamp()), 0), max(int(each.since.timestamp()), 0)) for each in parsed]

@@ -94,3 +94,15 @@ def test_errors_name_the_fault_of_a_key(authority, log):
         replace(own.key, key)
         with pytest.raises(TlsConfigurationError, match=fault):
             ServerTls(TlsFiles(own.pem, own.key), log)
+
+
+def test_a_certificate_whose_chain_is_cut_off_is_reported(authority, log):
+    own = authority.issue("server", valid=False)
+    replace(own.pem, own.pem.read_bytes() + b"-----BEGIN CERTIFICATE-----\nMIIB")
+    assert expired(MemberTls(ServerTls(TlsFiles(own.pem, own.key), log), None, None)) == {"cert-file"}
+
+
+def test_a_certificate_that_only_openssl_can_decode_is_used_without_an_expiry(authority, log):
+    own = authority.issue("server")
+    replace(own.pem, own.pem.read_bytes().replace(b"-----END", b"-\n-----END"))
+    assert expiries(MemberTls(ServerTls(TlsFiles(own.pem, own.key), log), None, None)) == ()
