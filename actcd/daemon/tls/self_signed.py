@@ -33,12 +33,12 @@ def self_signed(
 
     Creates *folder* and its parent if they are missing.  Root writes as the owner of *model*.  Raises SelfSignedError.
     """
-    from actcd.daemon.tls.x509 import issue, validity_of  # slow to import and rarely needed
+    from actcd.daemon.tls.x509 import issue  # slow to import and rarely needed
 
     certificate, key = folder / "cert.pem", folder / "key.pem"
     try:
         if certificate.exists() and key.exists():
-            _warn_of_age(certificate, *validity_of(certificate.read_bytes()), logger)
+            _check(certificate, logger)
             return certificate, key
         for directory in (folder.parent, folder):
             with as_owner(model, directory.parent) as parent:
@@ -55,7 +55,15 @@ def self_signed(
     return certificate, key
 
 
-def _warn_of_age(path: Path, since: dt.datetime, until: dt.datetime, logger: structlog.stdlib.BoundLogger) -> None:
+def _check(path: Path, logger: structlog.stdlib.BoundLogger) -> None:
+    from actcd.daemon.tls.x509 import validity_of
+
+    try:
+        since, until = validity_of(path.read_bytes())
+    except ValueError as error:
+        raise SelfSignedError(
+            f"the generated certificate {path} is damaged; remove it and its key to generate a new one"
+        ) from error
     now = dt.datetime.now(dt.UTC)
     if now < since:
         logger.warning(

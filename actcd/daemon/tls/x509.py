@@ -90,5 +90,8 @@ def _name(host: str) -> x509.GeneralName:
 
 def validity_of(certificate: bytes) -> tuple[dt.datetime, dt.datetime]:
     """Return the start and end of the validity of *certificate*, given as PEM.  Raises ValueError."""
-    read = x509.load_pem_x509_certificate(certificate)
+    try:
+        read = x509.load_pem_x509_certificate(certificate)
+    except x509.InvalidVersion as error:
+        raise ValueError(str(error)) from error
     return read.not_valid_before_utc, read.not_valid_after_utc
