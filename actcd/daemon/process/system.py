@@ -57,7 +57,10 @@ def _default_host() -> str | None:
 
 def resolve(host: str) -> str:
     """Return the IP address of *host*.  Raises OSError if it has none."""
-    return str(socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)[0][4][0])
+    try:
+        return str(socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)[0][4][0])
+    except UnicodeError as error:  # a label is empty or too long
+        raise socket.gaierror(socket.EAI_NONAME, "invalid host name") from error
 
 
 def lock_memory() -> None:
