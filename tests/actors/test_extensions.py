@@ -84,6 +84,13 @@ class Awaiting(Plain):
         """Never run."""
 
 
+class Exiting(Plain):
+    @dataclass
+    class Options:
+        def __post_init__(self) -> None:
+            sys.exit(7)
+
+
 @dataclass
 class Nested:
     names: list[str]
@@ -94,7 +101,7 @@ class Nested:
 @pytest.fixture(autouse=True)
 def _package(monkeypatch: pytest.MonkeyPatch) -> None:
     module = ModuleType(MODULE)
-    for each in (Plain, Choosy, Greedy, Careless, Awaiting):
+    for each in (Plain, Choosy, Greedy, Careless, Awaiting, Exiting):
         setattr(module, each.__name__, each)
     module.number = 7
     module.Other = dict
@@ -151,6 +158,7 @@ def test_names_of_earlier_versions_are_found() -> None:
             f"{MODULE}:Awaiting",
             "handle must be a plain def, without async or yield: it has a thread of its own, and may block",
         ),
+        (f"{MODULE}:Exiting", "SystemExit: 7"),
         (f"{MODULE}:Choosy", "the option path is missing"),
     ],
 )

@@ -150,6 +150,9 @@ def test_a_named_file_may_arrive_late_and_change_and_only_its_entry_is_loaded_ag
     updates = [after(text) for text in ("1", "2", "two", "3")]
     assert [(it.extensions[1].options.number, bool(it.refusal)) for it in updates] == [(1, 0), (2, 0), (2, 1), (3, 0)]
     assert updates[0].extensions[0] is updates[-1].extensions[0]
+    (file.folder / "late").unlink()
+    file.poll(8)
+    assert "late: No such file" in file.observer.take()[0].refusal
 
 
 def test_a_module_is_found_beside_the_file_even_if_it_arrives_late(file, monkeypatch):

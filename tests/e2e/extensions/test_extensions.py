@@ -6,7 +6,7 @@ import json
 import subprocess
 import urllib.error
 import urllib.request
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from typing import TYPE_CHECKING, Any, Final
 
 import grpc
@@ -297,3 +297,23 @@ def test_an_invalid_extension_prevents_the_start(tmp_path: Path, extension: dict
         assert not server.data_dir.exists()
     finally:
         server.close()
+
+
+FAILING_HOOK = """
+import threading
+from actcd.extension import ExtensionActor
+
+class Failing(ExtensionActor):
+    @classmethod
+    def before_founding(cls, options, founding):
+        threading.Thread(target=threading.Event().wait).start()
+        raise RuntimeError("planted")
+"""
+
+
+def test_a_bug_during_the_start_ends_the_process_despite_its_threads(tmp_path: Path) -> None:
+    (tmp_path / "failing_hook.py").write_text(FAILING_HOOK)
+    with closing(Server(actcd(), tmp_path, {"extensions": [{"actor": "failing_hook:Failing"}]})) as server:
+        assert server.launch().wait(60.0) == 1
+    last = json.loads(server.log_path.read_text().splitlines()[-1])
+    assert (last["msg"], "in before_founding" in last["stacktrace"]) == ("crashed", True)

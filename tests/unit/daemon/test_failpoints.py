@@ -96,6 +96,7 @@ def test_the_http_interface_is_gofails(served: tuple[Failpoints, str]) -> None:
         400,
         "fail to set failpoint: failpoint: failpoint does not exist\n",
     )
+    assert [ask(f"{url}/nowhere", method)[0] for method in ("GET", "DELETE")] == [404, 400]
     assert ask(f"{url}/afterCommit", "PUT", "explode")[0] == 400
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 import structlog
 
+from actcd.config.schema import Clustering, Config
+from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError, discover_by_token, find_peers
 from actcd.daemon.discovery.registry import (
     ClusterDiscovery,
     DiscoveryFailed,
@@ -140,3 +142,11 @@ def test_registrations_that_make_no_cluster(contents: str, text: str) -> None:
     registry.put("b", contents)
     with pytest.raises(DiscoveryFailed, match=text):
         join(registry)
+
+
+def test_an_invalid_endpoint_is_an_error_for_members_and_proxies():
+    config = Config(clustering=Clustering(discovery_endpoints=("127.0.0.1:port",), discovery_token="t"))
+    with pytest.raises(ClusterDiscoveryError, match=r"cannot connect to the discovery service: .*:port"):
+        discover_by_token(config, Eager(), structlog.get_logger())
+    with pytest.raises(ClusterDiscoveryError, match=":port"):
+        find_peers(config, Eager())

@@ -23,6 +23,7 @@ RECORDS = {
     ("etcd-server", "some"): [Srv("nowhere", 1), Srv("h1", 1)],
     ("etcd-server", "nowhere"): [Srv("nowhere", 1)],
     ("etcd-server", "empty"): [],
+    ("etcd-server", "odd"): [Srv("h1", 1), Srv("h/2", 1)],
 }
 
 
@@ -79,6 +80,7 @@ def test_a_host_without_an_address_is_left_out() -> None:
     [
         ("none", "http://own:1", r"querying DNS SRV records for _etcd-server lookup _etcd-server\._tcp\.none: no such"),
         ("empty", "http://own:1", r"_etcd-server-ssl\._tcp\.empty: no such host"),
+        ("odd", "http://own:1", "h/2"),
         ("nowhere", "http://own:1", "lookup nowhere: no such host"),
         ("plain", "http://h9:1", 'cannot find local etcd member "me" in SRV records'),
         ("plain", "https://own:1", 'cannot find local etcd member "me" in SRV records'),

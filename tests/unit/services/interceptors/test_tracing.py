@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import ExitStack
 from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from actcd.config.schema import Tracing
-from actcd.daemon.process.tracing import MISSING, NoTracing, start_tracing
+from actcd.config.schema import Config, Tracing
+from actcd.daemon.process.tracing import MISSING
+from actcd.daemon.server import StartError, tracing_of
 from actcd.net.rpc import OK, Code, Routes, Status
 from actcd.services.interceptors.tracing import tracing_interceptor
 from tests.support.fakes import FakeCall, FakeStream
@@ -100,6 +102,6 @@ def test_a_call_that_is_not_sampled_is_unchanged() -> None:
 def test_missing_packages_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise the member would start without the requested traces."""
     monkeypatch.setitem(__import__("sys").modules, "opentelemetry", None)
-    with pytest.raises(NoTracing, match="pip install") as refused:
-        start_tracing(Tracing())
+    with pytest.raises(StartError, match="pip install") as refused:
+        tracing_of(Config(tracing=Tracing(enable_distributed_tracing=True)), ExitStack())
     assert str(refused.value) == MISSING
