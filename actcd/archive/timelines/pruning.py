@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -68,12 +69,11 @@ def _fault(base: Entry, timeline: Timeline, read: Callable[[Entry], Segment]) ->
         segment = read(base)
     except DamagedSegment as error:
         return str(error)
-    following = [
-        each for each in timeline.changes if each.first_revision <= base.last_revision + 1 <= each.last_revision
-    ]
-    try:
-        if not following or any(agree(segment, read(each)) for each in following):
-            return ""
-    except DamagedSegment:  # an older base would not help
-        return ""
-    return f"{following[0].path} does not continue {base.path}"
+    fault = ""
+    for entry in timeline.changes:
+        if entry.first_revision <= base.last_revision + 1 <= entry.last_revision:
+            with suppress(DamagedSegment):  # it cannot continue an older base either
+                if agree(segment, read(entry)):
+                    return ""
+                fault = fault or f"{entry.path} does not continue {base.path}"
+    return fault

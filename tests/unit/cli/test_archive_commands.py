@@ -120,6 +120,18 @@ def segments(tmp_path, kind):
     return sorted((tmp_path / "archive" / "0001" / kind).iterdir())
 
 
+def cut_off(source, entry):
+    source.objects.put(entry.path, source.objects.get(entry.path)[:-1])
+
+
+def other_store(source, revision):
+    """Return a store at *revision* that has other keys, and writes the same timeline."""
+    other = Source(source.objects)
+    while other.revision < revision:
+        other.write((b"other", b"1"))
+    return other
+
+
 def test_a_whole_archive_is_verified(source, tmp_path, capsys):
     source.compact(6)
     source.save()
@@ -318,6 +330,21 @@ def test_a_damaged_base_replaces_no_segments(source, tmp_path, capsys):
     run("prune", tmp_path / "archive", "--yes")
     assert f"{base.path} is damaged" in capsys.readouterr().err
     run("restore", tmp_path / "archive", f"--data-dir={tmp_path / 'new'}")
+
+
+def test_a_base_of_another_store_replaces_no_segments_although_a_following_one_is_damaged(source, tmp_path, capsys):
+    base = other_store(source, 7).save()
+    cut_off(source, source.save(4))
+    run("prune", tmp_path / "archive", "--yes")
+    run("restore", tmp_path / "archive", f"--snapshot-file={tmp_path / 'new'}")
+    assert f"does not continue {base.path}; the segments before it are kept" in capsys.readouterr().err
+
+
+def test_a_base_replaces_segments_if_all_following_ones_are_damaged(source, tmp_path, capsys):
+    source.save()
+    cut_off(source, source.save(source.write((b"c", b"1"))))
+    run("prune", tmp_path / "archive", "--yes")
+    assert "removed 3 segments" in capsys.readouterr().out
 
 
 def test_changes_keep_their_times_when_a_base_has_them_too(source, tmp_path, capsys):
