@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from actcd.archive.errors import ArchiveError, BrokenTimeline, DamagedSegment, MissingKey, ObjectsError
+from actcd.archive.errors import BrokenTimeline, DamagedSegment
 from actcd.archive.format.catalog import NotCovered, Timeline
 from actcd.archive.format.joins import intact_cover
 from actcd.archive.reading.points import missing
@@ -63,9 +63,7 @@ def _fault(entry: Entry, copies: Copies) -> str:
         segment = copies.segment(entry)
         row_count = sum(1 for _ in segment.rows())
         segment.buckets  # noqa: B018 - reads them
-    except (MissingKey, ObjectsError):
-        raise
-    except ArchiveError as error:
+    except DamagedSegment as error:
         return str(error)
     finally:
         copies.remove(entry)
