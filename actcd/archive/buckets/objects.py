@@ -256,6 +256,13 @@ class Bucket(Objects):
             if any(each in str(error) for each in _MISSING_BUCKETS):
                 raise ObjectsError(f"{self.url} cannot be used: its bucket does not exist. Create it first") from error
             self._raise(error, where)
+        except BaseException as error:
+            if type(error).__name__ != "PanicException":  # a panic in Rust, whose class cannot be imported
+                raise
+            raise ObjectsError(
+                f"{self.url} cannot be used: check that the endpoint is a URL such as https://host:9000, and that the "
+                f"credentials have no line break: {error}"
+            ) from error
 
     def _raise(self, error: Exception, where: str) -> NoReturn:
         from obstore import exceptions

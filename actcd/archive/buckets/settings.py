@@ -62,7 +62,7 @@ def open_endpoint(environment: Mapping[str, str], scheme: str, options: Mapping[
     try:
         parts = urlsplit(endpoint)
     except ValueError:
-        return ""  # obstore rejects it
+        return ""  # the first request fails
     host = parts.hostname or ""
     try:
         is_local = ip_address(host).is_loopback
