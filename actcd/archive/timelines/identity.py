@@ -71,8 +71,9 @@ def ensure_archive(objects: Objects, cluster_id: int, created: str, *, may_creat
         try:
             objects.put_new(IDENTITY, new.encode())
         except ObjectExists:  # another writer was faster
-            return ensure_archive(objects, cluster_id, created)
-        return True
+            found = read_identity(objects)
+        else:
+            return True
     if not are_related(found.owner_id, cluster_id):
         raise Refused(
             f"{objects.url} is the archive of cluster {found.cluster_id}, and this is cluster {new.cluster_id}: choose "

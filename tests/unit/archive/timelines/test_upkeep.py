@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from obstore.store import MemoryStore
 
-from actcd.archive.buckets.objects import Bucket
+from actcd.archive.buckets.objects import Bucket, Folder
 from actcd.archive.errors import NoSuchObject
 from actcd.archive.format.catalog import BASE, CHANGES, Entry, Timeline
 from actcd.archive.format.layout import ClockJump, LateChanges, Lease
@@ -126,6 +126,23 @@ def test_an_archive_belongs_to_one_cluster(objects):
     assert read_identity(objects) == (1, "abc", "2026")
     with pytest.raises(Refused, match="archive of cluster abc, and this is cluster def: choose another"):
         ensure_archive(objects, 0xDEF, "2027")
+
+
+def test_the_slower_of_two_clusters_that_create_an_archive_is_refused(objects):
+    def put_second(path, data):
+        del objects.put_new
+        assert ensure_archive(objects, 0xABC, "2026")
+        objects.put_new(path, data)
+
+    objects.put_new = put_second
+    with pytest.raises(Refused, match="archive of cluster abc, and this is cluster def"):
+        ensure_archive(objects, 0xDEF, "2026")
+
+
+def test_an_identity_that_can_be_neither_read_nor_created_is_an_error(tmp_path):
+    (tmp_path / "archive.json").symlink_to("missing")
+    with pytest.raises(NoSuchObject, match=r"archive\.json does not exist"):
+        ensure_archive(Folder(tmp_path), 0xABC, "2026")
 
 
 @pytest.mark.parametrize("data", [b"", b"[]", b'{"format": "x"}', b'{"format": 2, "cluster_id": "1", "created": ""}'])
