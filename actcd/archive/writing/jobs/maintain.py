@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import io
 from contextlib import suppress
-from functools import cache
 from typing import TYPE_CHECKING, Final, final
 
 from actcd.archive.errors import DamagedSegment, Denied
@@ -244,15 +243,17 @@ class UpkeepActor(Job):
         due, self._replaced = sorted(superseded.keys() & self._replaced), set(superseded)
         if self._denied_s is not None and self.world.now_s() - self._denied_s < _DENIED_S:
             return
-        objects = self.world.objects
-        reread = cache(lambda entry: check(objects.segment(entry.path, entry.size_bytes), entry))
+        reread: set[Entry] = set()
         for entry in due:
+            wider = superseded[entry]
+            if wider not in reread:
+                reread.add(wider)
+                self._read.pop(wider, None)
             try:
-                if agree(self._segment(entry), reread(superseded[entry])):
-                    objects.delete([entry.path])
-            except DamagedSegment as error:
-                if entry not in self._damaged:
-                    self._damaged[superseded[entry]] = str(error)
+                if wider not in self._damaged and agree(self._segment(entry), self._segment(wider)):
+                    self.world.objects.delete([entry.path])
+            except DamagedSegment:  # if it is the part, and was read back before, the next round finds it
+                self._read.pop(entry, None)
             except Denied as error:
                 if self._denied_s is None:
                     self.world.logger.warning("merged segments cannot be deleted, so they stay", error=str(error))
