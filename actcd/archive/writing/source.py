@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from actcd.archive.format.layout import AuthVersion, Checkpoint, Lease
 from actcd.client.blocking.caller import Caller, Login
-from actcd.client.errors import Compacted, EtcdError, LeaseNotFound, Unavailable, error_of
+from actcd.client.errors import Compacted, EtcdError, Unavailable, error_of
 from actcd.client.methods import MEMBERS, RANGE, TIME_TO_LIVE, WATCH, Method
 from actcd.proto import rpc_pb2 as rpc
 
@@ -228,13 +228,10 @@ def checkpoint(source: Source, revision: int) -> Checkpoint | None:
 
 
 def granted(source: Source, leases: Sequence[int]) -> Iterator[Lease | None]:
-    """Yield the first of *leases*, usually all, with the TTLs that they were granted; None for one that has ended."""
+    """Yield *leases* with the TTLs that they were granted; None for one that has ended."""
     requests = [rpc.LeaseTimeToLiveRequest(ID=lease) for lease in leases]
-    try:
-        for found in source.call_all(TIME_TO_LIVE, requests, _LEASE_TIMEOUT_S):
-            yield Lease(found.ID, found.grantedTTL) if found.grantedTTL > 0 else None
-    except LeaseNotFound:
-        yield None
+    for found in source.call_all(TIME_TO_LIVE, requests, _LEASE_TIMEOUT_S):
+        yield Lease(found.ID, found.grantedTTL) if found.grantedTTL > 0 else None
 
 
 def revision_unless_compacted(source: Source, revision: int) -> int:
