@@ -3,11 +3,14 @@
 import pytest
 
 from actcd.archive import Archive, ChoiceNeeded
+from actcd.archive.errors import ArchiveError
 from actcd.archive.timelines.identity import read_identity
 from actcd.archive.timelines.writer_lock import WriterLock, read_claim
+from actcd.archive.writing.on_demand import add_base
+from actcd.archive.writing.options import Options
 from tests.sim.archive.bucket import Access
 from tests.sim.archive.simulation import Simulation
-from tests.sim.archive.store import Endpoint
+from tests.sim.archive.store import Endpoint, SimulatedSource, Store
 
 
 @pytest.fixture(params=[False, True], ids=["one id", "successors"])
@@ -41,6 +44,34 @@ def test_an_emptied_store_that_a_script_fills_as_before_has_to_be_adopted(world)
     assert default(world) is None
     assert world.adopt()
     assert default(world) == 2
+
+
+def test_a_store_that_is_adopted_before_its_writer_starts_is_the_default(world):
+    world._end(world.writers)
+    world.scheduler.run(10)
+    world.production.store = world._with_id(Store("empty", world.now_s))
+    assert world.adopt()
+    world._start("m0", world.production)
+    assert default(world) == 2
+
+
+def test_no_base_is_added_from_another_store_or_a_damaged_snapshot(world):
+    own, before = world.production.store, dict(world.bucket.objects)
+    own.snapshot = lambda: Store.snapshot(own)[:-8] + bytes(8)
+    for store, text in ((Store("empty", 0), "has no timeline of this store"), (own, "has sent a damaged snapshot")):
+        source = SimulatedSource(world.scheduler, Endpoint(store), has_user=True)
+        with pytest.raises(ArchiveError, match=text):
+            add_base(source, Access(world.bucket), Options("command"), lambda: 0)
+    assert world.bucket.objects == before
+
+
+def test_a_writer_that_starts_after_damage_to_the_only_base_continues_the_timeline(world):
+    world._end(world.writers)
+    (base,) = Archive(Access(world.bucket)).newest().bases
+    world.bucket.objects[base.path] = b""
+    world._start("m0", world.production)
+    assert default(world) == 1
+    assert world._restore().auth == world.production.store.auth
 
 
 def test_each_restore_is_the_default_and_names_the_owner(world):
@@ -134,6 +165,17 @@ def test_a_copy_of_the_disk_that_gets_ahead_is_not_the_default(world, monkeypatc
     for endpoint in (world.production, *world.others):
         restored = world._restore(timeline=world._green_timeline(endpoint))
         assert restored.live == endpoint.store.state(restored.point.revision)
+
+
+def test_a_displaced_writer_begins_a_timeline_as_soon_as_it_sees_that_the_copy_differs(world):
+    """Until then, restores take the copy."""
+    world.rest()
+    world.scheduler.run(10)
+    copy = world.start_copy()
+    world.scheduler.run(10)
+    copy.write(world.chance, world.now_s)
+    world.scheduler.run(18)
+    assert world.bucket.stores[2] == [world.production.store]
 
 
 @pytest.mark.parametrize("is_write_once", [False, True])

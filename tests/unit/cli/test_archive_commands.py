@@ -176,6 +176,25 @@ def test_other_segments_replace_a_damaged_one(source, tmp_path, capsys):
     assert merged.name in capsys.readouterr().err
 
 
+def test_a_key_is_read_only_up_to_the_moment_before_a_damaged_segment(source, tmp_path, capsys):
+    last = source.save(source.write((b"leased", b"y")))
+    cut_off(source, last)
+    run("get", tmp_path / "archive", "leased", code=1)
+    assert f"{last.path} is damaged" in capsys.readouterr().err
+    run("get", tmp_path / "archive", "leased", "--at", show_moment(time_of(8)))
+    assert capsys.readouterr().out == "leased\nx\n"
+
+
+def test_a_damaged_segment_that_is_not_needed_hides_no_second_store(source, tmp_path, capsys):
+    source.save()
+    cut_off(source, source.save(7))
+    run("restore", tmp_path / "archive", f"--snapshot-file={tmp_path / 'new'}")
+    other_store(source, 8).save(8)
+    source.save(source.write((b"c", b"1")))
+    run("verify", tmp_path / "archive", code=1)
+    assert "two stores have written timeline 1" in capsys.readouterr().out
+
+
 def test_a_state_that_differs_from_the_source_is_found(source, tmp_path, capsys):
     """Checksums do not show a change that was never archived, but the source's hash in the next base does."""
     _, last = segments(tmp_path, "changes")

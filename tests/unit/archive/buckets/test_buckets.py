@@ -142,6 +142,9 @@ def test_a_profile_gives_credentials_and_the_region(server, monkeypatch, tmp_pat
     open_objects(URL).put("a", b"1")
     assert "Credential=OFPROFILE/" in server.requests[0]["Authorization"]
     assert "/eu-north-1/" in server.requests[0]["Authorization"]
+    (tmp_path / "keys").write_text("[backup]\naws_access_key_id = OFPROFILE\n")
+    with pytest.raises(Denied, match=r"the profile backup gives no credentials: .*aws_secret_access_key"):
+        open_objects(URL).get("a")
     monkeypatch.setenv("AWS_PROFILE", "other")
     with pytest.raises(ArchiveError, match=r"AWS_PROFILE cannot be used: .*other"):
         open_objects(URL)

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actcd.archive.errors import DamagedSegment
-from actcd.archive.format import segment_writer
+from actcd.archive.format import layout, segment_writer
 from actcd.archive.format.layout import Checkpoint, ClockJump, LateChanges, Lease, Row
 from actcd.archive.format.segment import Segment
 from actcd.archive.format.segment_writer import SegmentWriter
@@ -121,6 +121,13 @@ def test_a_segment_that_is_cut_off_is_damaged():
     for size_bytes in range(len(data)):
         with pytest.raises(DamagedSegment, match="damaged"):
             segment_in(data[:size_bytes])
+
+
+@pytest.mark.parametrize(("format_", "text"), [(99, "use a newer version"), ("1.1", "its directory cannot be read")])
+def test_a_segment_of_an_unknown_format_is_not_read(monkeypatch, format_, text):
+    monkeypatch.setattr(layout, "FORMAT", format_)
+    with pytest.raises(DamagedSegment, match=text):
+        segment_in(written([put(2, b"a")]))
 
 
 def test_rows_have_an_order():

@@ -7,9 +7,11 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from actcd.archive.buckets.objects import Folder
-from actcd.archive.errors import ArchiveError
+from actcd.archive.errors import ArchiveError, NoSuchObject
 from actcd.archive.format.catalog import NotCovered
 from actcd.archive.reading.archive import Archive, Point
+from actcd.archive.reading.copies import Copies
+from actcd.archive.reading.verify import verify
 from tests.support.archives import BEGAN_MS, Source, time_of
 
 KEYS = [b"a", b"a/1", b"a/2", b"b", b"\xff\n"]
@@ -140,3 +142,43 @@ def test_a_key_is_read_from_few_segments(tmp_path):
     objects.segment = lambda path, size_bytes=0: opened.append(path) or original(path, size_bytes)
     archive.get("a", at=archive.point())
     assert len(opened) <= 3
+
+
+@pytest.fixture
+def source(tmp_path):
+    """An empty base, and a segment for each of the revisions 2 to 4."""
+    source = Source(Folder(tmp_path / "archive"))
+    source.save()
+    for _ in range(3):
+        source.save(source.write((b"a", b"1")))
+    return source
+
+
+def test_a_merge_during_a_read_omits_and_repeats_no_change(source):
+    first, second = Archive(source.objects), Archive(source.objects)
+    backwards = first.history_before("a")
+    assert next(backwards).revision == 4
+    source.save(2)
+    source.objects.delete(each.path for each in first.newest().changes)
+    assert [each.revision for each in backwards] == [3, 2]
+    assert [each.revision for each in second.history("a")] == [2, 3, 4]
+
+
+@pytest.mark.parametrize("read", [Archive.history, Archive.history_before])
+def test_a_missing_segment_that_stays_listed_fails_the_read(source, read):
+    archive, listings = Archive(source.objects), [source.objects.list()] * 3
+    source.objects.list = listings.pop  # so that endless repetitions fail
+    source.objects.delete([archive.newest().changes[1].path])
+    with pytest.raises(NoSuchObject):
+        list(read(archive, "a"))
+
+
+def test_damage_during_a_verification_is_one_of_its_faults(source, tmp_path):
+    base = source.save()
+
+    def progress(stage, _count):
+        if stage == "states":
+            source.objects.put(base.path, b"")
+
+    (fault,) = verify(Archive(source.objects).listing, 1, Copies(source.objects, tmp_path), progress)
+    assert f"{base.path} is damaged" in fault

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from obstore.store import MemoryStore
 
 from actcd.archive.buckets.objects import Bucket, Folder
-from actcd.archive.errors import NoSuchObject
+from actcd.archive.errors import NoSuchObject, ObjectsError
 from actcd.archive.format.catalog import BASE, CHANGES, Entry, Timeline
 from actcd.archive.format.layout import ClockJump, LateChanges, Lease
 from actcd.archive.format.segment_writer import SegmentWriter
@@ -197,6 +197,20 @@ def test_a_writer_is_replaced_when_the_archive_stands_still_behind_the_store(obj
     second.release(14, Progress())
     assert takes(first, 14)
     assert [takes(second, now_s, 20, 21) for now_s in (15, 18, 19)] == [False, False, True], "it announces more time"
+
+
+def test_an_outage_of_the_bucket_does_not_count_against_the_writer(objects):
+    def fail(_path):
+        raise ObjectsError("it is down")
+
+    first, second = locks(objects, "one", "two")
+    assert takes(first, 0)
+    assert not takes(second, 0, 19, 20)
+    objects.get = fail
+    with pytest.raises(ObjectsError):
+        takes(second, 1, 19, 20)
+    del objects.get
+    assert [takes(second, now_s, 19, 20) for now_s in (3, 4.9, 5)] == [False, False, True]
 
 
 @pytest.mark.parametrize("data", [b"", b"[]", b'{"name": "one", "progress": [1]}'])

@@ -6,8 +6,9 @@ from multiprocessing import Pipe
 
 import pytest
 
-from actcd.archive.writing.child_process import MemberSource
-from actcd.archive.writing.messages import Answer
+from actcd.archive.writing.child_process import MemberSource, record
+from actcd.archive.writing.messages import Answer, Start
+from actcd.archive.writing.options import Options
 from actcd.archive.writing.source import Borrowed, cluster_and_revision, watch
 from actcd.client.errors import Unavailable
 
@@ -50,3 +51,12 @@ def test_the_streams_of_an_ended_session_are_freed_without_a_garbage_collection(
         assert stream() is None
         late = weakref.ref(watch(source, 1))
         assert late() is None
+
+
+def test_a_recording_that_cannot_begin_sends_the_reason_to_the_extension():
+    extension, line = Pipe()
+    with extension:
+        with line:
+            extension.send(Start("${ARCHIVE_URL}", Options("writer")))
+            record(line)
+        assert "is no place for an archive" in extension.recv().reason
