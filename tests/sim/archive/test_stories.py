@@ -174,7 +174,7 @@ def test_a_displaced_writer_begins_a_timeline_as_soon_as_it_sees_that_the_copy_d
     copy = world.start_copy()
     world.scheduler.run(10)
     copy.write(world.chance, world.now_s)
-    world.scheduler.run(18)
+    world.scheduler.run(14)  # a wait for the other writer would take 15 s
     assert world.bucket.stores[2] == [world.production.store]
 
 

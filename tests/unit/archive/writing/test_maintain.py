@@ -29,13 +29,15 @@ ROWS, ALL = 20, 10_000
 class Upkeep:
     """An UpkeepActor for a base and PARTS. Segments are named by their first and last revision."""
 
-    def __init__(self):
+    def __init__(self, *, has_last_base=False):
         scheduler = Scheduler(Random(0))
         self.objects, self.log, self.reports = Access(SimulatedBucket(scheduler)), LogCapture(), []
         source, store = Source(self.objects, cluster_id=CLUSTER_ID), Store("store", 0)
         source.save()
         for _ in PARTS:
             source.save(source.write((b"a", b"1")))
+        if has_last_base:
+            source.save()
         store.revision = store.compacted = source.revision  # so that no digests are compared
         api = SimulatedSource(scheduler, Endpoint(store), has_user=True)
         process, logger = Process(scheduler, lambda _: None), structlog.stdlib.BoundLogger(None, [self.log], {})
@@ -59,11 +61,17 @@ class Upkeep:
         return path
 
 
+def test_parts_are_merged_around_a_damaged_one_that_the_last_state_does_not_need():
+    upkeep = Upkeep(has_last_base=True)
+    upkeep.damage((4, 4), ROWS)
+    upkeep.run(3, time_of(60))
+    assert upkeep.paths().keys() == {(2, 3), (4, 4), (5, 6)}
+
+
 @pytest.mark.parametrize(
     ("round_count", "damaged", "size_bytes", "remaining"),
     [
-        pytest.param(0, (4, 4), ROWS, {*PARTS, (2, 3), (5, 6)}, id="a part's rows before the merge"),
-        pytest.param(0, (4, 4), ALL, {*PARTS, (2, 3), (5, 6)}, id="a part's digests before the merge"),
+        pytest.param(0, (4, 4), ROWS, {*PARTS, (2, 3), (5, 6)}, id="a part before the merge"),
         pytest.param(2, (4, 4), ALL, {MERGED, (4, 4)}, id="a part before its deletion"),
         pytest.param(2, MERGED, ROWS, {MERGED}, id="the merged one before the deletion of its parts"),
     ],
