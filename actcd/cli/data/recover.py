@@ -93,7 +93,7 @@ def save_without_log(folder: SeatFolder, path: Path) -> int:
 
 @contextmanager
 def _locked(folder: SeatFolder) -> Iterator[None]:
-    if (etcds := folder.snap / "db").is_file():
+    if exists(etcds := folder.snap / "db"):
         raise NotUsable(f"{folder.path} is etcd's: restore its file {etcds} with --skip-hash-check")
     if not exists(folder.member / "db"):
         raise NotUsable(f"{folder.path} is not a data directory: it has no member/db")

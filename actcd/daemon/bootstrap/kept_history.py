@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.config.compaction import parse_auto_compaction
 from actcd.daemon.bootstrap.restored_revision import restored_revision
 from actcd.files.datasync import sync_path
+from actcd.files.filesystem import exists
 
 if TYPE_CHECKING:
     from actcd.config.schema import Config
@@ -45,7 +46,7 @@ class KeptHistory(NamedTuple):
 
         A *noted_cluster_id* shows that the seat has run 0.2.0 or later.
         """
-        if begin is None and self._path.exists():
+        if begin is None and exists(self._path):
             return
         if begin is not None and not begin.is_founder:
             is_kept = begin.keeps_history

@@ -157,7 +157,7 @@ class SeatFolder:
     def next_aside(self, wall_s: float) -> Path:
         stamp = datetime.fromtimestamp(wall_s, UTC).strftime("%Y%m%dT%H%M%SZ")
         names = (self.path / ASIDE / (f"{stamp}-{number}" if number else stamp) for number in count())
-        return next(path for path in names if not path.exists())
+        return next(path for path in names if not exists(path))
 
     def name_aside(self, aside: Path) -> None:
         """Record in a new data directory where the data that it replaces is to be kept."""
@@ -200,7 +200,7 @@ class SeatFolder:
         cleared = new.path / "cleared"
         if new.has_data and not exists(cleared):
             stamp = "".join(_read(each).strip() for each in files_in(new.path, "earlier"))
-            aside = self.move_aside(wall_s, stamp) if self.has_data or any(self.snap.glob("*.snap")) else None
+            aside = self.move_aside(wall_s, stamp) if self.has_data or files_in(self.snap, "*.snap") else None
             for name in _NOTES:
                 (self.member / name).unlink(missing_ok=True)
             sync_path(self.member)

@@ -37,6 +37,7 @@ from actcd.daemon.server import REFUSALS, StartError, launch, named_files
 from actcd.daemon.unit_status import UnitStatus
 from actcd.daemon.wiring.environment import SeatEnv
 from actcd.daemon.wiring.extension_loader import Extension, find_extensions
+from actcd.files.filesystem import exists
 from actcd.override import override
 from actcd.release import COMMIT, VERSION
 
@@ -168,7 +169,7 @@ class SeatProcess:
             with self._lobby(self._report(State.HELD)):
                 return None
         with closing(take(folder.path, folder.wal, self._logger, durable=durable)):
-            if folder.recovered.exists():
+            if exists(folder.recovered):
                 own, aside = None, folder.install_recovered(SYSTEM_CLOCK.wall_s())
                 self._logger.info("installed the recovered data", earlier_data=str(aside or ""))
                 self._log_source(folder.source)
@@ -248,8 +249,9 @@ class SeatProcess:
 
         def watch_hold() -> None:
             while not left.wait(HOLD_POLL_S):
-                if self._folder.is_held != is_held or (not is_held and self._folder.recovered.exists()):
-                    run.end()
+                with suppress(OSError):  # the next look may succeed
+                    if self._folder.is_held != is_held or (not is_held and exists(self._folder.recovered)):
+                        run.end()
 
         file = self._file and self._file._replace(
             loaded=self._file.loaded._replace(config=self._config), extensions=self._extensions

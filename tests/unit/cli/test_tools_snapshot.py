@@ -378,3 +378,12 @@ def test_invalid_data_is_not_migrated(stopped, capsys, target, bucket, key, text
     assert migrate(stopped, target) == EXIT_FAILED
     assert text in capsys.readouterr().err
     assert etcds.exists() == (target == "actcd")
+
+
+def test_an_older_store_is_not_used_if_etcds_cannot_be_examined(stopped, capsys):
+    (etcds := stopped / "member" / "snap" / "db").symlink_to(etcds)
+    assert programs.run(programs.TOOLS["hashkv"], [str(stopped)]) == EXIT_FAILED
+    assert (
+        program.run(["snapshot", "save", f"{stopped}.db", f"--data-dir={stopped}", "--without-log"], {}) == EXIT_FAILED
+    )
+    assert capsys.readouterr().err.count(f"{etcds}: Too many levels") == 2
