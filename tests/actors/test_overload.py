@@ -15,6 +15,8 @@ from actcd.services.pending_write import PendingWrite
 from actcd.services.proposal_timeouts import Leadership
 from tests.support.fakes import FakeCall, FakeMailbox
 
+pytestmark = pytest.mark.long
+
 CAPACITY = 400
 """Writes per second. One is applied in each step."""
 DATA = tags.ENTRY_TXN + bytes(3000)

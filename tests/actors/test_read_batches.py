@@ -112,6 +112,7 @@ def test_a_get_waits_for_no_list_and_a_short_list_for_one_try_of_each_client(con
         listener.wait_for(call)
 
 
+@pytest.mark.long
 def test_a_flood_of_reads_is_refused_only_on_its_own_connection_and_only_while_it_lasts():
     listener = Listener()
     flood = [listener.read("heavy") for _ in range(2 * WAITING_READS_MAX + 1)]

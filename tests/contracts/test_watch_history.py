@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -28,6 +29,7 @@ def events(frames, stream: StreamId) -> list[bytes]:
 
 @settings(deadline=None)
 @given(st.lists(CHANGES, min_size=1, max_size=12), st.integers(0, 12))
+@pytest.mark.long
 def test_history_has_the_same_events_as_live_watchers(
     transactions: list[list[tuple[bytes, bytes | None]]], back: int
 ) -> None:

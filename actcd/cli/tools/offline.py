@@ -78,7 +78,7 @@ def locate_store(path: Path) -> Place:
         return Place(Kind.BBOLT, path, None)
     if not path.is_dir():
         raise NotUsable(f"{path} is neither a regular file nor a folder" if path.exists() else f"{path} does not exist")
-    if DISK.exists(path / "member" / "snap" / "db"):  # checked first; see cli/data/convert.py
+    if exists(path / "member" / "snap" / "db"):  # checked first; see cli/data/convert.py
         return Place(Kind.BBOLT, path / "member" / "snap" / "db", path)
     if (path / "member" / "db" / "CURRENT").exists():
         return Place(Kind.LEVELDB, path / "member" / "db", path)

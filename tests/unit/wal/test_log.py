@@ -609,6 +609,7 @@ def test_a_segments_head_is_never_torn(size: int) -> None:
         reopened(fs)
 
 
+@pytest.mark.long
 def test_no_flipped_bit_before_the_tail_goes_unnoticed() -> None:
     """The error names file and offset, and nothing is changed."""
     fs = MemoryFileSystem()

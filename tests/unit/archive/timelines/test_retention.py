@@ -1,5 +1,6 @@
 """Which segments of an archive remain: first all, then fewer and fewer bases."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -27,6 +28,7 @@ def kept(entries, now_ms=NOW_MS, policy=POLICY):
     return [entry for entry in entries if entry not in removed]
 
 
+@pytest.mark.long
 def test_bases_become_fewer_with_their_age():
     left = kept(archive(24 * 100))
     bases = [(NOW_MS - entry.time_ms) / DAY_MS for entry in left if entry.kind == BASE]
@@ -42,6 +44,7 @@ def test_bases_become_fewer_with_their_age():
 
 
 @given(st.integers(1, 400), st.integers(1, 60), st.integers(0, 800), st.builds(Policy, *[st.integers(0, 9)] * 4))
+@pytest.mark.long
 def test_the_last_days_can_be_restored_entirely(hours, base_every, idle_hours, policy):
     """Also when nothing was written for a long time. A second run removes nothing else."""
     entries = archive(hours, base_every)

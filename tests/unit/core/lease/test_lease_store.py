@@ -34,6 +34,7 @@ def test_grant_makes_a_lease() -> None:
 
 
 @pytest.mark.parametrize("count", [0, 1, 5, 17, 30_000])
+@pytest.mark.long
 def test_copies_of_keys_do_not_see_later_changes(count):
     """Workers read them while entries are applied."""
     store, keys = LeaseStore([(ONE, 60), (TWO, 60)]), [b"%d" % number for number in range(count)]

@@ -32,6 +32,7 @@ def restored(tmp_path, *flags):
 
 
 @pytest.mark.parametrize("others", ["", ",b=http://localhost:2382,c=http://localhost:2384"])
+@pytest.mark.long
 def test_each_copy_gets_other_ids_after_a_crash_at_any_step(tmp_path, monkeypatch, others):
     original, seen = restored(tmp_path, f"--initial-cluster=default=http://localhost:2380{others}"), set()
     computed_id = provisional_cluster(original).cluster_id
