@@ -11,6 +11,7 @@ import os
 import platform
 import sys
 from functools import partial
+from io import TextIOWrapper
 from pathlib import PurePath
 from typing import TYPE_CHECKING, NoReturn
 
@@ -44,6 +45,8 @@ def main() -> NoReturn:
         sys.exit("actcd does not run under python -O: its assertions protect your data")
     command = parse(sys.argv[1:], os.environ)
     act = action(command)
+    if isinstance(command, CheckConfig | RunTool) and isinstance(sys.stdout, TextIOWrapper) and not sys.stdout.isatty():
+        sys.stdout.reconfigure(write_through=False)  # with PYTHONUNBUFFERED, `| head -1` would cut a short report off
     gc.freeze()
     gc.enable()
     code = 0 if isinstance(command, ShowHelp | ShowVersion) else EXIT_BROKEN_PIPE  # unless it comes to its end

@@ -16,15 +16,19 @@ pytestmark = pytest.mark.e2e
         ("--help", "stdout", "1", 0),
         ("dump-log {data} --raw", "stdout", "1", 0),
         ("cluster status --members=a=http://127.0.0.1:1", "stdout", "", 141),
-        ("check-config missing.yaml", "stdout", "1", 141),
+        ("check-config missing.yaml", "stdout", "1", 1),
+        ("check-config {file}", "stdout", "1", 0),
         ("hashkv missing", "stderr", "", 141),
     ],
 )
-def test_only_listings_succeed_without_their_end(server, line, closed, unbuffered, code):
+def test_a_closed_pipe_hides_no_failure_and_fails_no_listing(server, line, closed, unbuffered, code):
     reading, writing = os.pipe()
     os.close(reading)
     with os.fdopen(writing, "wb") as pipe:
         streams = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, closed: pipe}
-        words, environment = line.format(data=server.data_dir).split(), os.environ | {"PYTHONUNBUFFERED": unbuffered}
+        words, environment = (
+            line.format(data=server.data_dir, file=server.file).split(),
+            os.environ | {"PYTHONUNBUFFERED": unbuffered},
+        )
         done = subprocess.run([*ACTCD, *words], env=environment, check=False, timeout=120, **streams)
     assert (done.returncode, done.stderr or b"") == (code, b"")
