@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from actcd.storage.bbolt.builder import BoltBuilder
 from actcd.storage.bbolt.pages import PAGE_HEADER_SIZE_BYTES, SECTOR_SIZE_BYTES, TRAILER_SIZE_BYTES, Meta
-from actcd.storage.bbolt.reader import BoltCorrupt, BoltFile
+from actcd.storage.bbolt.reader import BadTrailer, BoltCorrupt, BoltFile
 from actcd.storage.bbolt.writer import write_buckets
 
 if TYPE_CHECKING:
@@ -87,6 +87,8 @@ def test_damage_is_named_or_harmless(buckets: dict[bytes, dict[bytes, bytes]], d
     length = data.draw(st.one_of(st.just(len(damaged)), st.integers(0, len(damaged))))
     try:
         read_bytes(bytes(damaged[:length]))
+    except BadTrailer:
+        assert length % 512 == TRAILER_SIZE_BYTES, "only this cut looks like a hash, which then does not match"
     except BoltCorrupt as error:
         assert "is damaged at offset " in str(error)  # noqa: PT017 - most damage is rejected, but some cannot be detected
 
