@@ -12,6 +12,7 @@ from actcd.core.membership.lost_data import outlived, rolled_back
 from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import DataDirectoryError
 from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.kept_history import KeptHistory
 from actcd.daemon.seats.damage import damage_in
 from actcd.daemon.seats.folder import DAY_S, Busy, SeatFolder
 from actcd.storage.schema import StorageError
@@ -122,3 +123,8 @@ def test_errors_that_are_no_damage(error):
 
 def test_damage_is_named_without_the_advice_for_a_repair_by_hand():
     assert damage_in(rolled_back(1, 9, 5)).endswith("its log ends at 5")
+
+
+def test_without_its_files_a_seat_keeps_its_history_and_reports_no_full_disk(tmp_path):
+    assert KeptHistory(str(tmp_path)).is_kept()
+    assert SeatFolder(tmp_path).free_bytes() == 0  # unknown; a full disk has 1
