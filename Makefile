@@ -46,8 +46,9 @@ cluster: $(VENV)/run.stamp ## three members on 127.0.0.1:2379, :22379 and :32379
 check: $(VENV)/dev.stamp ## lint, types, compilable and fast, in parallel
 	@$(CHECKS) fast -- lint types compilable
 
+# Hypothesis' plugin would search all sources for constants, although no property test runs.
 test: $(VENV)/dev.stamp ## lint, types, fast without its long tests, and test-smoke; compiles nothing
-	@FAST_MARKS='not long' $(CHECKS) fast test-smoke -- lint types
+	@FAST_OPTIONS='-m "not long" -p no:hypothesispytest' $(CHECKS) fast test-smoke -- lint types
 
 test-all: test-e2e compilable ## the rest of what CI tests: test-e2e, compiled, simulations and property tests
 	$(PYTEST) $(PARALLEL) 2 --suite=fast -m long
@@ -82,7 +83,7 @@ release-table: $(VENV)/dev.stamp ## the results of release-check so far
 ## Suites (ONLY=name selects tests)
 
 fast: $(VENV)/dev.stamp ## the tests that start no server
-	$(PYTEST) $(PARALLEL) 2 --suite=fast $(if $(FAST_MARKS),-m '$(FAST_MARKS)')
+	$(PYTEST) $(PARALLEL) 2 --suite=fast $(FAST_OPTIONS)
 
 # More workers than processors, because tests with processes often wait.
 test-smoke: $(VENV)/dev.stamp ## one test with processes for each feature (tests/smoke.txt), as plain Python

@@ -1,7 +1,7 @@
 """Make several targets, and end with one line of totals: python -m tools.checks SUITE... -- CHECK...
 
-The suites run in order and show their progress.  The checks run beside them, and their output is shown only if they
-fail.  A failure stops nothing, so that one run shows all of them.
+The suites run in order and show their progress.  The checks run beside them at a lower priority, which fills the time
+in which tests wait.  A check's output is shown only if it fails.  A failure stops nothing, so that one run shows all.
 """
 
 from __future__ import annotations
@@ -30,14 +30,15 @@ class Result(NamedTuple):
     output: str
 
 
-def make(target: str, *, is_shown: bool = False) -> Result:
-    """Make *target*.  If it *is_shown*, its output is also printed as it arrives."""
+def make(target: str, *, is_suite: bool = False) -> Result:
+    """Make *target*.  A suite's output is also printed as it arrives."""
     output = b""
-    with subprocess.Popen([*MAKE, target], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0) as process:
+    command = [*MAKE, target] if is_suite else ["nice", *MAKE, target]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, bufsize=0) as process:
         assert process.stdout is not None, target
         while piece := process.stdout.read(1 << 16):
             output += piece
-            if is_shown:
+            if is_suite:
                 sys.stdout.buffer.write(piece)
                 sys.stdout.buffer.flush()
     return Result(target, process.returncode == 0, output.decode(errors="replace"))
@@ -66,7 +67,7 @@ def main(arguments: Sequence[str]) -> int:
         suites = []
         for target in arguments[:end]:
             print(f"\nmake {target}", flush=True)
-            suites.append(make(target, is_shown=True))
+            suites.append(make(target, is_suite=True))
         checks = list(running)
     for check in checks:
         if not check.has_passed:

@@ -21,7 +21,8 @@ from tests.support.memory_filesystem import MemoryFileSystem
 
 
 @pytest.fixture(params=[MemoryFileSystem, PosixFileSystem, UnsyncedFileSystem])
-def fs(request: pytest.FixtureRequest) -> FileSystem:
+def fs(request: pytest.FixtureRequest, monkeypatch) -> FileSystem:
+    monkeypatch.setattr("actcd.files.filesystem._LAST_SYNC_S", 0.05)
     made: FileSystem = request.param()
     return made
 

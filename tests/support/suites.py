@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import pytest
+from hypothesis import is_hypothesis_test
 
 TESTS = Path(__file__).parents[1]
 
@@ -35,7 +36,7 @@ FOLDERS = {
 """The suites that a folder of tests may contain. Other suites do not import the folder, which saves seconds."""
 ELSEWHERE = {FAST, "extended", "archive"}
 LONG_FOLDERS = ("properties", "sim")
-"""Simulations and property tests get the mark `long`. They take half of the time of the fast suite."""
+"""Simulations and property tests get the mark `long`, also those of Hypothesis in other folders."""
 
 
 def suite_of(marks):
@@ -65,7 +66,7 @@ def pytest_ignore_collect(collection_path, config):
 
 
 def pytest_itemcollected(item):
-    if any(item.path.is_relative_to(TESTS / folder) for folder in LONG_FOLDERS):
+    if is_hypothesis_test(item.obj) or any(item.path.is_relative_to(TESTS / folder) for folder in LONG_FOLDERS):
         item.add_marker("long")
 
 

@@ -77,10 +77,17 @@ def parsed(path: Path) -> ast.Module:
         gc.enable()
 
 
+@cache
+def nodes_of(path: Path) -> list[ast.AST]:
+    return list(ast.walk(parsed(path)))
+
+
 def _running(node: ast.AST) -> list[ast.AST]:
-    """Return all nodes below *node* except those under ``if TYPE_CHECKING``."""
+    """Return the nodes below *node*, without expressions and what is under ``if TYPE_CHECKING``."""
     nodes: list[ast.AST] = []
     for child in ast.iter_child_nodes(node):
+        if isinstance(child, ast.expr):
+            continue
         if isinstance(child, ast.If) and isinstance(child.test, ast.Name) and child.test.id == "TYPE_CHECKING":
             continue
         nodes += [child, *_running(child)]

@@ -26,11 +26,10 @@ def test_every_setting_is_read_or_warns() -> None:
         for line in path.read_text().splitlines()
         if not line.lstrip().startswith("from ")  # a module may have the same name as a setting
     )
+    read = set(re.findall(r"(?<!self)\.(\w+)", code))
     unread = [
         each.setting.name
         for each in DECLARED
-        if each.setting.note is None
-        and not re.search(rf"(?<!self)\.{each.attribute}\b", code)
-        and f'"{each.setting.name}"' not in code
+        if each.setting.note is None and each.attribute not in read and f'"{each.setting.name}"' not in code
     ]
     assert unread == sorted(WITHOUT_A_READER, key=[each.setting.name for each in DECLARED].index)

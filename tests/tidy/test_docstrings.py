@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import re
 
-from tests.tidy.sources import MAY_IMPORT, ROOT, all_modules, modules, parsed
+from tests.tidy.sources import MAY_IMPORT, ROOT, all_modules, modules, nodes_of
 
 ELSEWHERE = re.compile(r"See [\w.`]+(\(\))?\.?")
 MODULE = re.compile(r"\w+\.py\b")
@@ -17,7 +17,7 @@ def test_no_docstring_only_points_elsewhere() -> None:
         f"{path.relative_to(ROOT)}:{node.lineno}"
         for layer in MAY_IMPORT
         for path in modules(layer)
-        for node in ast.walk(parsed(path))
+        for node in nodes_of(path)
         if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
         if ELSEWHERE.fullmatch(str(node.value.value))
     ]

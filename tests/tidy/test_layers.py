@@ -11,7 +11,7 @@ import pytest
 
 from actcd.core import errors
 from actcd.services.errors import CODES
-from tests.tidy.sources import EXCEPTIONS, MAY_IMPORT, PACKAGE, ROOT, _running, all_modules, modules, parsed
+from tests.tidy.sources import EXCEPTIONS, MAY_IMPORT, PACKAGE, ROOT, _running, all_modules, modules, nodes_of, parsed
 from tools import genclient
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ def imports(path: Path) -> set[str]:
 
 def named_imports(path: Path) -> Iterator[str]:
     """Yield the names of all imports in the module at *path*."""
-    for node in ast.walk(parsed(path)):
+    for node in nodes_of(path):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
@@ -78,6 +78,7 @@ def test_imports_point_one_way(layer: str) -> None:
     assert wrong == []
 
 
+@pytest.mark.long
 def test_all_imports_go_through_the_package() -> None:
     """Applications that embed actcd may have their own `core` or `config`.
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from actcd.config.schema import DECLARED
 from actcd.daemon.logging.event_ids import LIBRARY, MESSAGES
-from tests.tidy.sources import MAY_IMPORT, ROOT, modules, parsed
+from tests.tidy.sources import MAY_IMPORT, ROOT, modules, nodes_of, parsed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -40,7 +40,7 @@ def logged() -> set[Event]:
     for layer in MAY_IMPORT:
         for path in modules(layer):
             tree = parsed(path)
-            for call in (node for node in ast.walk(tree) if isinstance(node, ast.Call)):
+            for call in (node for node in nodes_of(path) if isinstance(node, ast.Call)):
                 level, message = _logging(call)
                 if message is not None and ast.unparse(message) not in PASSED_ON:
                     events |= {(text, level) for text in _texts(message, tree, f"{path}:{call.lineno}")}
