@@ -7,7 +7,7 @@ import time
 from contextlib import suppress
 
 from tests.disks.commands import Archive, contents
-from tests.disks.disk import PAGE, kind_of
+from tests.disks.disk import PAGE, Point, kind_of
 from tests.disks.lab import Failed, start_all, until
 from tests.disks.oracle import Scenario
 
@@ -211,6 +211,30 @@ class DeadDevice(DamageLeader):
         assert not (member.data_dir / "aside").exists(), "LOST: an intact member was rebuilt"
 
 
+class DamageReceived(Damage):
+    """A seat was killed while it installed the leader's snapshot, and that file is damaged before its next start."""
+
+    kind = "/a/member/snap/#.snap.db"
+
+    def prepare(self):
+        self.member, *self.others = self.lab.cluster("abc", is_listed=True)
+        self.member.stop()
+        until(lambda: self.history.write(self.others[0], 45, 10))
+        until(lambda: all("saved raft snapshot" in each.process.output for each in self.others))
+        self.lab.kill_all()
+        start_all(self.others)  # after a start, they lack the entries before their snapshots
+        with self.lab.disk.failing(Point("kill", "read", self.kind, 1)):
+            self.member.launch().end()
+
+    def points(self):
+        return [f"{how} first {self.kind}" for how in DAMAGES]
+
+    def attempt(self):
+        self.damage()
+        start_all([*self.others, self.member])
+        self.expect_data(self.member)
+
+
 class DamageBackups(Damage):
     def prepare(self):
         self.fill(self.lab.member("source"))
@@ -232,4 +256,5 @@ class DamageBackups(Damage):
             self.expect_data(self.member.up())
 
 
-ALL = (DamageStopped, DamageKilled, DamageRunning, DamageBeforeCommands, DamageLeader, DeadDevice, DamageBackups)
+ALL = (DamageStopped, DamageKilled, DamageRunning, DamageBeforeCommands, DamageLeader, DeadDevice, DamageReceived)
+ALL += (DamageBackups,)

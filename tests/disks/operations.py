@@ -1,9 +1,12 @@
 """Operations in which one call fails, or kills its process: the choice of these points, and those of members."""
 
 import re
+import shutil
 import signal
 from contextlib import contextmanager, suppress
 
+from actcd.archive.buckets.objects import Folder
+from actcd.archive.format.catalog import Catalog
 from tests.disks.disk import Point
 from tests.disks.lab import Failed, until
 from tests.disks.oracle import Scenario
@@ -248,5 +251,34 @@ class InstallRestored(FirstStart):
         self.expect_snapshot(self.lab.safe / "undo.db", self.replaced)
 
 
+class RestoreOnStart(FirstStart):
+    """An empty member restores its archive. Its child process has no faults here, but in ArchiveRestore."""
+
+    wanted = "^/saved|/restoring|/volume|/member(/db|/snap.*)?$"
+
+    def prepare(self):
+        place = self.lab.root / "saved"
+        options = {"to": place.as_uri(), "every-s": 0.1, "restore-on-start": True}
+        member = self.new_member(extensions=[{"actor": "actcd.extensions.archive:ArchiveActor", "options": options}])
+        self.fill(member)
+        member.up()
+        assert until(lambda: Catalog.of(Folder(place).list()).latest() == self.history.revision)
+        member.stop()
+        for folder in (member.data_dir, self.lab.root / "volume" / "wal"):
+            shutil.rmtree(folder)
+
+    def new_member(self, **settings):
+        return self.lab.member(wal_dir=str(self.lab.root / "volume" / "wal"), **settings)
+
+
+class SeatRestoresOnStart(RestoreOnStart):
+    wanted = r"^/saved|/recovering(?!.*/db/)"
+
+    def new_member(self, **settings):
+        member = super().new_member(members_min=1, **settings)
+        member.settings["members"] = [f"a={member.peer_url}"]
+        return member
+
+
 ALL = (FirstStart, Restart, Replay, ForceNewCluster, Stop, Rotation, Defrag, Renewal, ReceiveSnapshot)
-ALL += (ScheduledBackup, InstallRestored)
+ALL += (ScheduledBackup, InstallRestored, RestoreOnStart, SeatRestoresOnStart)

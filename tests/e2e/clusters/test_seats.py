@@ -4,6 +4,7 @@ import json
 import shutil
 import signal
 import ssl
+import time
 from contextlib import closing
 from http.client import HTTPConnection, HTTPSConnection
 
@@ -14,6 +15,7 @@ from actcd.archive.buckets.objects import Folder, open_objects
 from actcd.archive.format.catalog import Catalog
 from actcd.core.seats.report import State
 from actcd.daemon.seats.folder import SeatFolder
+from actcd.daemon.seats.process import HOLD_POLL_S
 from actcd.proto import rpc_pb2 as rpc
 from tests.e2e import small_disks
 from tests.e2e.client import connect
@@ -507,6 +509,17 @@ def test_a_seat_with_damaged_restored_data_waits(seats, tmp_path, damage):
     seats.write_list("a")
     seats.launch("a")
     wait_for_damage(seats)
+
+
+def test_a_member_stops_for_a_command_after_a_failed_look_at_its_files(seats):
+    seats.found("a")
+    folder = SeatFolder(seats["a"].data_dir)
+    folder.recovered.symlink_to(folder.recovered)  # each stat() fails
+    time.sleep(4 * HOLD_POLL_S)
+    folder.recovered.unlink()
+    with folder.hold():
+        seats.wait_until(lambda status: status["seats"][0]["role"] == "held", "a has stopped")
+    seats.complete()
 
 
 def test_no_cluster_is_bootstrapped_during_a_restore(seats):
