@@ -10,16 +10,15 @@ from contextlib import suppress
 from typing import Final
 
 from actcd.cli.signals import end_on
+from actcd.cli.standard_output import buffer_output
 
 _IGNORED: Final = ("SIGUSR1", "SIGUSR2", "SIGALRM", "SIGVTALRM", "SIGPROF", "SIGXCPU", "SIGIO", "SIGPWR")
 """Signals that end a process by default, but not one in Go.  The real-time signals are others."""
 
-EXIT_BROKEN_PIPE: Final = 141
-"""What a shell reports for a program that SIGPIPE has ended, as it ends the client commands."""
-
 
 def prepare_process() -> None:
     _open_standard_streams()
+    buffer_output()
     _set_signals()
     if sys.platform == "linux" and sys.argv[0].rpartition("/")[2] == "etcd":
         _hide_interpreter()
@@ -56,8 +55,3 @@ def _hide_interpreter() -> None:
         setproctitle(" ".join(sys.argv))
         setthreadtitle("etcd")
     del os.environ["SPT_NOENV"]
-
-
-def give_up_output() -> None:
-    """Keep the interpreter's last flush from reporting a closed pipe, and from changing the exit code."""
-    sys.stdout = sys.stderr = None

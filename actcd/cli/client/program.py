@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, NoReturn
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_BAD_FEATURE, EXIT_FAILED, CommandError
 from actcd.cli.client.options import from_variables
 from actcd.cli.names import GLOBAL_FLAGS, MODULES, SNAPSHOT, command_first, first_word_at, flag_name, replacement_hint
+from actcd.cli.standard_output import end_output
 from actcd.cli.tools.commands import BadArguments, BadChoice, BadFlag, HelpWanted, read
 from actcd.cli.tools.output import put_line
 from actcd.core.secret import without_secrets
@@ -39,7 +40,7 @@ def load(name: str) -> Command:
 
 def main() -> NoReturn:
     """Run the command line, and exit."""
-    sys.exit(run(sys.argv[1:], os.environ))
+    sys.exit(end_output(run(sys.argv[1:], os.environ)))
 
 
 def run(arguments: Sequence[str], environ: Mapping[str, str]) -> int:

@@ -26,7 +26,7 @@ from actcd.cli.commands.arguments import (
     check_config,
     parse,
 )
-from actcd.cli.process import EXIT_BROKEN_PIPE, give_up_output
+from actcd.cli.standard_output import EXIT_BROKEN_PIPE, end_output, give_up_output
 from actcd.config.errors import EXIT_REFUSED
 from actcd.core.secret import without_secrets
 from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
@@ -45,18 +45,15 @@ def main() -> NoReturn:
         sys.exit("actcd does not run under python -O: its assertions protect your data")
     command = parse(sys.argv[1:], os.environ)
     act = action(command)
-    if isinstance(command, CheckConfig | RunTool) and isinstance(sys.stdout, TextIOWrapper) and not sys.stdout.isatty():
-        sys.stdout.reconfigure(write_through=False)  # with PYTHONUNBUFFERED, `| head -1` would cut a short report off
+    if isinstance(command, RunTool) and isinstance(sys.stdout, TextIOWrapper) and not sys.stdout.isatty():
+        sys.stdout.reconfigure(line_buffering=False)  # with PYTHONUNBUFFERED, `| head -1` would cut a short report off
     gc.freeze()
     gc.enable()
-    code = 0 if isinstance(command, ShowHelp | ShowVersion) else EXIT_BROKEN_PIPE  # unless it comes to its end
     try:
-        code = act()
-        if sys.stdout is not None:
-            sys.stdout.flush()
-    except BrokenPipeError:  # the reader, such as head, has closed the pipe
+        sys.exit(end_output(act()))
+    except BrokenPipeError:  # the reader, such as head, has left before the work was done
         give_up_output()
-    sys.exit(code)
+        sys.exit(EXIT_BROKEN_PIPE)
 
 
 def action(command: Command) -> Callable[[], int]:
@@ -67,9 +64,9 @@ def action(command: Command) -> Callable[[], int]:
 
             return _in_image(partial(run_member, command.config, command.notes, command.path), command)
         case ShowHelp():
-            return partial(_print, command.on_terminal if command.on_terminal and os.isatty(1) else command.text)
+            return partial(end_output, 0, command.on_terminal if command.on_terminal and os.isatty(1) else command.text)
         case ShowVersion():
-            return partial(_print, version_text(as_etcd=PurePath(sys.argv[0]).name == "etcd"))
+            return partial(end_output, 0, version_text(as_etcd=PurePath(sys.argv[0]).name == "etcd"))
         case CheckConfig():
             return partial(_check, command)
         case RunTool(name="gateway"):
@@ -113,15 +110,9 @@ def _in_image(run: Callable[[], int], command: RunServer | RunOldProxy) -> Calla
     return prepare_and_run
 
 
-def _print(text: str) -> int:
-    print(text)  # noqa: T201 - requested output
-    return 0
-
-
 def _check(command: CheckConfig) -> int:
     report = check_config(command)
-    print("\n".join(report.lines))  # noqa: T201 - requested output
-    return report.exit_code
+    return end_output(report.exit_code, *report.lines)
 
 
 def _refuse(refused: Refused) -> int:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, NoReturn
 
 from actcd.cli.image import health
 from actcd.cli.names import COMMAND_NAMES, DATA_DIR, TOOL_NAMES, completed, first_word_at, flag_name, is_for_client
+from actcd.cli.standard_output import end_output
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -83,5 +84,4 @@ def _tool_arguments(name: str, arguments: list[str]) -> list[str]:
 
 
 def _finish(text: str) -> NoReturn:
-    sys.stdout.write(f"{text}\n")
-    sys.exit(0)
+    sys.exit(end_output(0, text))

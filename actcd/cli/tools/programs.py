@@ -10,7 +10,7 @@ from actcd.cli.cert.command import CERT
 from actcd.cli.cluster.commands import CLUSTER
 from actcd.cli.data.convert import NotConvertible
 from actcd.cli.data.new_directory import RestoreError
-from actcd.cli.process import EXIT_BROKEN_PIPE, give_up_output
+from actcd.cli.standard_output import EXIT_BROKEN_PIPE, give_up_output
 from actcd.cli.tools.commands import BadArguments, Command, HelpWanted, Word, read
 from actcd.cli.tools.completion import completion_of
 from actcd.cli.tools.defrag import DEFRAG

@@ -128,7 +128,8 @@ class StopSignal:
         if self.number is not None:
             signal.signal(self.number, signal.SIG_DFL)
             finish_logs()
-            sys.stdout.flush()
+            with suppress(OSError):  # a log on a full disk
+                sys.stdout.flush()
             if os.getpid() == 1:
                 os._exit(0)  # the interpreter would wait for the threads of a cancelled start
             os.kill(os.getpid(), self.number)

@@ -1,6 +1,7 @@
-"""Commands whose reader has left, as in `| head`. Exit 0 still means success, and nothing prints a traceback."""
+"""Commands whose reader has left, or whose disk is full. Exit 0 still means success, and nothing prints a traceback."""
 
 import os
+import re
 import subprocess
 
 import pytest
@@ -32,3 +33,31 @@ def test_a_closed_pipe_hides_no_failure_and_fails_no_listing(server, line, close
         )
         done = subprocess.run([*ACTCD, *words], env=environment, check=False, timeout=120, **streams)
     assert (done.returncode, done.stderr or b"") == (code, b"")
+
+
+LINES = (
+    "dump-log {data}",
+    "get k -w json --endpoints {endpoint}",
+    "check-config {file}",
+    "--help",
+    "grpc-proxy --help",
+)
+
+
+@pytest.mark.parametrize("unbuffered", ["", "1"])
+@pytest.mark.parametrize("line", LINES)
+def test_a_command_fails_if_its_output_is_cut_off(server, tmp_path, line, unbuffered):
+    """The file reaches its limit within a write."""
+    words = line.format(data=server.data_dir, file=server.file, endpoint=server.endpoint).split()
+    with (tmp_path / "out").open("wb") as file:
+        file.seek((1 << 30) - 1)
+        done = subprocess.run(
+            ["bash", "-c", f'ulimit -f {1 << 20}; exec "$@"', "bash", *ACTCD, *words],
+            env=os.environ | {"PYTHONUNBUFFERED": unbuffered},
+            stdout=file,
+            stderr=subprocess.PIPE,
+            check=False,
+            timeout=120,
+        )
+    assert done.returncode == 1
+    assert re.fullmatch(rb"(Error: .*File too large\n)+", done.stderr)
