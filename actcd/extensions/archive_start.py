@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import socket
 import subprocess
 import sys
 import time
@@ -88,11 +89,20 @@ def _restore(founding: Founding, url: str, bump: int) -> None:
     """Run `actcd archive restore`, in a process of its own, which returns its memory."""
     folders = (f"--data-dir={founding.new_data_dir}", f"--wal-dir={founding.new_wal_dir}")
     bumping = (f"--bump-revision={bump}", "--mark-compacted") if bump else ()
-    command = [sys.executable, "-P", "-m", "actcd", "archive", "restore", *folders, *founding.restore_flags, *bumping]
+    words = ("archive", "restore", *folders, *founding.restore_flags, *bumping, "--", url)
     founding.logger.info("restoring the archive, because this member has no data", url=url)
-    with subprocess.Popen(  # noqa: S603 - actcd itself
-        [*command, "--", url], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
-    ) as process:
+    ours, its = socket.socketpair()  # communicate() would close a pipe of Popen
+    with (
+        ours,
+        its,
+        subprocess.Popen(  # noqa: S603 - actcd itself
+            [sys.executable, "-P", "-m", "actcd.cli.child", *words],
+            stdin=its.fileno(),
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        ) as process,
+    ):
         while True:
             try:
                 output = process.communicate(timeout=_POLL_S)[0].strip()

@@ -254,7 +254,7 @@ class InstallRestored(FirstStart):
 class RestoreOnStart(FirstStart):
     """An empty member restores its archive. Its child process has no faults here, but in ArchiveRestore."""
 
-    wanted = "^/saved|/restoring|/volume|/member(/db|/snap.*)?$"
+    wanted = "^/saved|/restoring|/volume/wal(/#-#.wal)?$|/member(/db|/snap.*)?$"
 
     def prepare(self):
         place = self.lab.root / "saved"
@@ -272,7 +272,7 @@ class RestoreOnStart(FirstStart):
 
 
 class SeatRestoresOnStart(RestoreOnStart):
-    wanted = r"^/saved|/recovering(?!.*/db/)"
+    wanted = r"/recovering(?!.*/new/)"  # the restore's other steps are those of ClusterRestore
 
     def new_member(self, **settings):
         member = super().new_member(members_min=1, **settings)

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.discovery.cancellation import Cancelled
@@ -21,6 +22,8 @@ if TYPE_CHECKING:
     from actcd.daemon.bootstrap.datadir import DataDirectory
     from actcd.daemon.wiring.extension_loader import Extension
 
+_RESTORING: Final = "restoring"
+
 
 def consult_extensions(
     config: Config,
@@ -35,24 +38,33 @@ def consult_extensions(
     """
     if not extensions or config.clustering.initial_cluster_state == "existing":
         return
-    # Each new folder is on the file system of its destination, which may be a mount point.
-    new_dir, new_wal = directory.member / "restoring", directory.wal / "restoring"
+    restored_wal = directory.wal / _RESTORING
     if not exists(directory.db):
-        for folder in (new_dir, new_wal):  # left by an interrupted attempt
-            shutil.rmtree(folder, ignore_errors=True)
+        _remove_attempts(directory)
+        # Each new folder is on the file system of its destination, which may be a mount point. Its name is new, because
+        # a child process of a killed attempt may still write or remove files.
+        name = f"{_RESTORING}-{os.urandom(8).hex()}"
+        new_dir, new_wal = directory.member / name, directory.wal / name
         ask_extensions(config, extensions, new_dir, new_wal, given_up, logger)
         if exists(new_wal):
+            new_wal.replace(restored_wal)
+            sync_path(directory.wal)
             for file in (new_dir / "member" / "snap").iterdir():
                 file.replace(directory.snap / file.name)
             sync_path(directory.snap)
             (new_dir / "member" / "db").replace(directory.db)
             sync_path(directory.member)
-    if exists(new_wal):  # last, because the log decides whether there is data; also after a crash right before this
+    if exists(restored_wal):  # last, because the log decides whether there is data; also after a crash right before
         # Newest first: a log without its beginning is refused, but one without its end would be used.
-        for segment in reversed(files_in(new_wal, "*.wal")):
+        for segment in reversed(files_in(restored_wal, "*.wal")):
             segment.replace(directory.wal / segment.name)
             sync_path(directory.wal)
-        for folder in (new_dir, new_wal):
+        _remove_attempts(directory)
+
+
+def _remove_attempts(directory: DataDirectory) -> None:
+    for parent in (directory.member, directory.wal):
+        for folder in files_in(parent, f"{_RESTORING}*"):
             shutil.rmtree(folder, ignore_errors=True)
 
 

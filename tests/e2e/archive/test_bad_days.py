@@ -2,6 +2,8 @@
 
 import json
 import shutil
+import subprocess
+import sys
 from base64 import b64decode
 from contextlib import closing
 from pathlib import Path
@@ -83,7 +85,18 @@ def test_a_member_without_data_does_not_start_empty_beside_its_archive(make_serv
     server.start(2 * WAIT_S)
     with Client(server.endpoint) as client:
         assert client.get("a").text == "precious"
-    assert not list(server.data_dir.rglob("*restoring"))
+    assert not list(server.data_dir.rglob("restoring*"))
+
+
+def test_a_child_command_ends_with_its_parent(server):
+    command = [sys.executable, "-m", "actcd.cli.child", "lock", "of a child", "--endpoints", server.endpoint]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
+        try:
+            assert child.stdout.readline().startswith(b"of a child/")
+            child.stdin.close()
+            assert child.wait(WAIT_S) == 1
+        finally:
+            child.kill()
 
 
 def test_users_that_cannot_be_archived_raise_the_alert_and_stop_a_restore(make_server, tmp_path, capsys):

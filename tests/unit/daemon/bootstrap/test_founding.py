@@ -3,6 +3,7 @@
 import errno
 import itertools
 import os
+import shutil
 from contextlib import closing, suppress
 from types import SimpleNamespace
 
@@ -56,3 +57,27 @@ def test_a_failed_look_at_the_files_does_not_lose_a_restored_log(tmp_path, monke
                 consult_extensions(Config(), directory, extensions, lambda: False, log)
             consult_extensions(Config(), directory, extensions, lambda: False, log)
             assert (directory.wal / "0.wal").exists(), step
+
+
+def test_a_child_of_an_earlier_attempt_cannot_remove_restored_data(tmp_path):
+    earlier = []
+
+    def restore(_options, founding):
+        for name in ("db", "snap"):
+            (founding.new_data_dir / "member" / name).mkdir(parents=True)
+        founding.new_wal_dir.mkdir()
+        (founding.new_wal_dir / "0.wal").touch()
+        if not earlier:
+            earlier.extend((founding.new_data_dir, founding.new_wal_dir))
+            raise Cancelled
+        shutil.rmtree(earlier[1], ignore_errors=True)
+        earlier[0].mkdir(exist_ok=True)
+
+    log, extensions = structlog.get_logger(), [extension(before_founding=restore)]
+    with closing(take(tmp_path, tmp_path / "wal", log, durable=False)) as directory:
+        with pytest.raises(Cancelled):
+            consult_extensions(Config(), directory, extensions, lambda: False, log)
+        consult_extensions(Config(), directory, extensions, lambda: False, log)
+        assert directory.db.exists()
+        assert (directory.wal / "0.wal").exists()
+    assert list(tmp_path.rglob("restoring*")) == []
