@@ -36,7 +36,8 @@ def end_output(exit_code: int, *lines: str) -> int:
 
 def give_up_output() -> None:
     """Keep the interpreter's last flush from failing, and from changing the exit code."""
-    null = os.open(os.devnull, os.O_WRONLY)
     for stream in (sys.stdout, sys.stderr):
-        os.dup2(null, stream.fileno())
-    os.close(null)
+        try:
+            stream.flush()
+        except OSError:
+            os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())

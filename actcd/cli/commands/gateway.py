@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, NoReturn
 from actcd.cli.commands.declarations import GATEWAY, read_start
 from actcd.cli.image import health
 from actcd.cli.signals import end_on
+from actcd.cli.standard_output import end_output
 from actcd.cli.tools.commands import BadArguments, HelpWanted
 from actcd.config.errors import message_line
 from actcd.config.gateway import ENDPOINTS_DEFAULT, GatewayFlags
@@ -51,8 +52,7 @@ def run(arguments: Sequence[str]) -> int:
     try:
         flags = read_start(GATEWAY, GatewayFlags, arguments)
         if isinstance(flags, HelpWanted):
-            print(flags.text)  # noqa: T201 - requested output
-            return 0
+            return end_output(0, flags.text)
         logger = make_logger(Logging())
         endpoints = chosen_endpoints(flags, logger)
         refuse_itself(flags.listen_addr, endpoints)

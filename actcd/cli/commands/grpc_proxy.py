@@ -19,6 +19,7 @@ from actcd.actors.messages.serve import Drain, StartServing
 from actcd.actors.metrics import MetricsActor
 from actcd.cli.commands.declarations import GRPC_PROXY, read_start
 from actcd.cli.image import health, volume
+from actcd.cli.standard_output import end_output
 from actcd.cli.tools.commands import BadArguments, HelpWanted
 from actcd.config.errors import message_line
 from actcd.config.grpc_proxy import ProxyFlags
@@ -106,8 +107,7 @@ def run(arguments: Sequence[str]) -> int:
     try:
         flags = read_start(GRPC_PROXY, ProxyFlags, arguments)
         if isinstance(flags, HelpWanted):
-            print(flags.text)  # noqa: T201 - requested output
-            return 0
+            return end_output(0, flags.text)
         if THIS_MACHINE.container is not None:
             _prepare_image(flags)
     except (BadArguments, DataDirectoryError) as refused:
