@@ -77,7 +77,8 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
             return None
         except ClusterDiscoveryError as error:
             raise ProxyStartError(str(error)) from error
-        found = fetch_remote_cluster(peers, transport.dialling, proxies=proxies)
+        errors: dict[str, str] = {}
+        found = fetch_remote_cluster(peers, transport.dialling, proxies=proxies, complain=errors.setdefault)
         urls = [] if found is None else [url for member in found.members for url in member.client_urls]
         if urls:
             break
@@ -85,7 +86,7 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
             return None
         if not is_logged:
             is_logged = True
-            logger.warning("no peer has returned the client URLs of the members; retrying", peers=peers)
+            logger.warning("no peer has returned the client URLs of the members; retrying", peers=peers, errors=errors)
         time.sleep(RETRY_S)
     secure_members = any(url.startswith(("https://", "unixs://")) for url in urls)
     tls = None
@@ -104,7 +105,7 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
     limits = client_limits(config)
     # max-request-bytes only raises the proxy's limits. The members enforce their own.
     return ProxyPlan(
-        upstream=replace(upstream, send_bytes_max=max(upstream.send_bytes_max, config.member.max_request_bytes)),
+        upstream=replace(upstream, send_bytes_max=max(upstream.send_bytes_max, limits.receive_message_bytes_max)),
         front=ProxyOptions(
             profiles=PROFILES if config.metrics.enable_pprof else {},
             read_only=config.own.proxy == "readonly",

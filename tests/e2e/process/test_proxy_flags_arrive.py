@@ -93,7 +93,7 @@ PROXY_ON = LIMITS | {
     "log-level": ("error", "make_logger.settings.log_level"),
     "max-request-bytes": (
         15 << 19,
-        "UpstreamActor.settings.send_bytes_max",
+        {"UpstreamActor.settings.send_bytes_max": 8 << 20},
         {"ProxyServerActor.settings.http.message_bytes_max": 8 << 20},
         {"NativeListener.limits.receive_message_bytes_max": 8 << 20},
     ),

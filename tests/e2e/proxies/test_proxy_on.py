@@ -10,7 +10,7 @@ import pytest
 from actcd import Client
 from tests.e2e.clusters.with_dns import WITH_DNS
 from tests.e2e.grpc_proxies import OldProxy
-from tests.e2e.harness import Program, actcd, initial_cluster, running
+from tests.e2e.harness import Program, actcd, initial_cluster, running, wait_for
 from tests.e2e.proxies.calls import page
 from tests.e2e.security.tls_site import Site, wait_until_up
 from tests.support.dns_server import serving
@@ -32,6 +32,8 @@ def test_json_requests_and_the_version_are_forwarded(tmp_path, server):
         assert json.loads(watch.readline())["result"]["events"][0]["kv"]["value"] == value
         lease = json.loads(proxy.post("lease/grant", {"TTL": 60})[1])["ID"]
         assert json.loads(proxy.post("lease/keepalive", {"ID": lease})[1])["result"]["TTL"] == "60"
+        too_large = {"key": KEY, "value": b64encode(bytes(1_600_000)).decode()}
+        assert b"etcdserver: request is too large" in proxy.post("kv/put", too_large)[1]
         assert proxy.versions()["etcdserver"] == server.versions()["etcdserver"]
 
 
@@ -76,3 +78,11 @@ def test_each_url_is_served_with_its_scheme(tmp_path, server, setting):
         assert [page(port, path)[0] for port in (secure, both)] == [400, 200]
         assert [site.get(port, site.root, path) for port in (secure, both)] == [200, 200]
         assert site.get(secure, None, path) is None
+
+
+def test_a_proxy_says_why_its_peers_do_not_answer(tmp_path):
+    with ExitStack() as stack:
+        site = Site(tmp_path, stack)
+        proxy = site.launch("proxy", actcd(), proxy="on", initial_cluster=f"a=http://127.0.0.1:{site.port()}")
+        wait_for(lambda: "proxy-members-unknown" in proxy.log_tail(), 60.0, "it warns")
+        assert "refused" in proxy.log_tail()
