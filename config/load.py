@@ -279,7 +279,7 @@ def _derive(config: Config, machine: SystemInfo, notes: list[ConfigWarning]) -> 
     data_dir = member.data_dir
     if not data_dir:
         data_dir = f"{name}.etcd"
-        notes.append(ConfigWarning("warning", "data-dir was empty, so the default is used", {"data_dir": data_dir}))
+        notes.append(ConfigWarning("warning", "data-dir is not set, so the default is used", {"data_dir": data_dir}))
     member = member._replace(data_dir=data_dir, wal_dir=member.wal_dir or f"{data_dir}/member/wal")
     peer_urls = _advertised(
         clustering.initial_advertise_peer_urls, DEFAULT_PEER_URLS, member.listen_peer_urls, machine, notes

@@ -203,7 +203,7 @@ class _Leader:
                 report.state is State.SUPERSEDED or (report.id and report.cluster_id not in {0, own.cluster_id})
             ):
                 found = f"{seat.name} has the data of another cluster; `actcd cluster rejoin` there moves it aside"
-            return Wait(f"an empty member to add: {found}")
+            return Wait(f"a member that can join: {found}")
         if difference := self._survey.other_list(report):
             return Wait(f"the same list on all members: {difference}")
         if own.cluster_version and Version.parse(report.release).release < Version.parse(own.cluster_version).release:

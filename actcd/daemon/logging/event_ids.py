@@ -57,7 +57,7 @@ MESSAGES: Final = {
         "clients are served without TLS on a network address: anyone on the network can read and write"
     ),
     "config-compaction-mode": ("mode revision needs a number of revisions; a duration compacts nothing"),
-    "config-default-data-dir": "data-dir was empty, so the default is used",
+    "config-default-data-dir": "data-dir is not set, so the default is used",
     "config-default-name": ("the member has the default name; members of one cluster need different names"),
     "config-file-refused": "the configuration file is refused; the old values stay",
     "config-flag-only-key": "ignored a key that only flags and environment variables can set",

@@ -268,7 +268,7 @@ class SeatProcess:
     def _lobby(self, own: Report) -> Iterator[_Step | None]:
         """Wait in the lobby for SeatActor's next step, or for another end of the run. Leave it after this context."""
         if own.state in {State.EMPTY, State.HELD}:
-            self._logger.info("this member is not part of a cluster yet", state=own.state.value)
+            self._logger.info("this member is not serving yet", state=own.state.value)
         elif own.state is not State.STARTING or own.note:
             advice = {"advice": _advice_on_damage(self._folder)} if own.state is State.DAMAGED else {}
             self._logger.warning(

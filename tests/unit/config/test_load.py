@@ -518,7 +518,7 @@ def test_settings_without_effect_are_accepted_with_a_warning() -> None:
     ("arguments", "text"),
     [
         ([], "the member has the default name; members of one cluster need different names"),
-        ([], "data-dir was empty, so the default is used"),
+        ([], "data-dir is not set, so the default is used"),
         (["--quota-backend-bytes=9663676416"], "the quota exceeds what is recommended"),
         (
             ["--auto-compaction-mode=revision", "--auto-compaction-retention=5h"],
