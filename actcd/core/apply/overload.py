@@ -18,7 +18,7 @@ TIMEOUT_TOLERANCE: Final = 1.1
 """Timeouts within this factor count as equal, because they vary in transit."""
 
 RELEASED_WHEN_IDLE: Final = 2.0
-RELEASED_WHEN_BUSY: Final = 1.1
+RELEASED_WHEN_BUSY: Final = 1.25
 """Paced writes that each result releases, without and with a backlog. Both exceed 1, so pacing cannot last."""
 
 UNEARNED_S: Final = 0.05

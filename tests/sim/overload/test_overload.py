@@ -110,10 +110,11 @@ def test_clients_that_leave_without_a_deadline_cause_a_bounded_backlog():
 
 
 @pytest.mark.extended
-def test_a_member_that_does_not_cause_the_backlog_recovers_with_it():
+@pytest.mark.parametrize("seed", range(6))
+def test_a_member_that_does_not_cause_the_backlog_recovers_with_it(seed):
     """A burst at the leader makes the follower's writes fail. The import that goes on leaves them enough time."""
     importer, burst = Writer(0, 0.025, 60.0, workers=24, lasts_s=12.0), Writer(0, 0.025, 60.0, workers=48, lasts_s=3.0)
-    *_, writes = writes_of(Mix((importer, burst, Writer(2, 0.0002, 1.0, per_s=80, lasts_s=12.0)), (FAST,) * 3))
+    *_, writes = writes_of(Mix((importer, burst, Writer(2, 0.0002, 1.0, per_s=80, lasts_s=12.0)), (FAST,) * 3), seed)
     assert any(write.error for write in writes)
     assert {write.error for write in writes if write.began_s > 7.0} == {""}
 
