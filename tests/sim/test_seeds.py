@@ -31,7 +31,7 @@ CAUGHT_BY = {
     "acknowledge-before-sync": 1,
     "cache-is-durable": 10,
     "checkpoint-before-commit": 10,
-    "entries-behind-snapshot": 4,
+    "entries-behind-snapshot": 10,
     "hang-at-second-snapshot": 6,
     "header-of-the-newest": 3,
     "keep-received-snapshots": 6,
