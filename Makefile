@@ -200,7 +200,7 @@ sim-archive: $(VENV)/dev.stamp ## archives of wiped, restored and copied stores,
 sim-proxy: $(VENV)/dev.stamp ## the gRPC proxy's watches, with slow clients, failing members and expiring tokens
 	$(call simulate,proxy)
 
-# Takes up to 80 minutes. SCENARIOS='restart cert' selects some; python -m tests.disks --help lists them.
+# Takes up to 90 minutes. SCENARIOS='restart cert' selects some; python -m tests.disks --help lists them.
 test-disks: compiled ## file system calls fail or kill their process, and files are damaged, one at a time
 	$(BIN)/python -m tests.disks $(SCENARIOS) $(if $(ONLY),--only '$(ONLY)')
 
