@@ -10,6 +10,7 @@ from actcd.cli.__main__ import main
 
 
 def _end_with_input() -> None:
+    os.set_blocking(0, True)  # the parent may have a default timeout for sockets
     os.read(0, 1)
     os._exit(1)
 
