@@ -67,7 +67,7 @@ def test_each_overview_knows_all_members(browser, case):
     for number in (1, 2, 3):
         with console_of(browser, *case, number) as page:
             rows = page.locator("tr", has=page.locator(".role"))
-            expect(rows).to_have_text([re.compile(r"(leader|follower)\d+3\.7\..*B.* .?s$")] * 3)
+            expect(rows).to_have_text([re.compile(r"(leader|follower)\d+3\.7\..*B.* .?s(yes)$")] * 3)
             expect(page.locator(".role.leader")).to_have_count(1)
             expect(page.locator(".notice", has_not_text="slow disk")).to_have_count(0)
 
