@@ -100,12 +100,15 @@ def test_a_long_manifest_is_condensed_in_little_memory_and_a_refused_start_resto
     backend.close()
     path = manifest_in(tmp_path)
     original = path.read_bytes()
-    tracemalloc.start()
-    try:
-        open_leveldb(tmp_path, durable=False, on_trial=True).close()
-        assert tracemalloc.get_traced_memory()[1] < len(original) * 0.75
-    finally:
-        tracemalloc.stop()
+    peaks = []
+    for _ in range(2):  # Python may allocate megabytes for its table of interned strings at any time
+        tracemalloc.start()
+        try:
+            open_leveldb(tmp_path, durable=False, on_trial=True).close()
+            peaks.append(tracemalloc.get_traced_memory()[1])
+        finally:
+            tracemalloc.stop()
+    assert min(peaks) < len(original) * 0.75
     assert manifest_in(tmp_path).read_bytes() == original
     leveldb_repair.repair(tmp_path)
     assert path.stat().st_size < len(original) / 4

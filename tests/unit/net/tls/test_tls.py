@@ -522,7 +522,8 @@ def test_connections_share_one_read_buffer(pki: Pki) -> None:
 
     tracemalloc.start()
     try:
-        assert asyncio.run(run()) < 64 << 10
+        # Twice, because Python may allocate megabytes for its table of interned strings at any time.
+        assert min(asyncio.run(run()) for _ in range(2)) < 64 << 10
     finally:
         tracemalloc.stop()
 
