@@ -90,7 +90,7 @@ def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_unconfigure(config: pytest.Config) -> None:
-    """Exit even if a failed test has left threads behind, for which Python would wait forever."""
+    """Exit even if a failed test has left threads behind. Python would wait for them forever."""
     exit_status = config.stash.get(EXIT_STATUS, 0)
     left = [each.name for each in threading.enumerate() if each is not threading.main_thread() and not each.daemon]
     if exit_status and left and not hasattr(config, "workerinput"):  # pytest-xdist ends its workers itself

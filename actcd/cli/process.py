@@ -47,7 +47,7 @@ def _set_signals() -> None:
 
 
 def _hide_interpreter() -> None:
-    """Let the command line begin with the path of `etcd`, by which `pgrep`, `pidof` and kube-bench find a member."""
+    """Remove Python from the process title, so that `pgrep`, `pidof` and kube-bench find the member as `etcd`."""
     os.environ["SPT_NOENV"] = "1"  # keeps /proc/PID/environ, which kube-bench also reads
     with suppress(ImportError, UnicodeError):
         from setproctitle import setproctitle, setthreadtitle

@@ -83,7 +83,7 @@ def nodes_of(path: Path) -> list[ast.AST]:
 
 
 def _running(node: ast.AST) -> list[ast.AST]:
-    """Return the nodes below *node*, without expressions and what is under ``if TYPE_CHECKING``."""
+    """Return the nodes below *node*, except expressions and ``if TYPE_CHECKING`` blocks."""
     nodes: list[ast.AST] = []
     for child in ast.iter_child_nodes(node):
         if isinstance(child, ast.expr):

@@ -94,7 +94,7 @@ def test_all_imports_go_through_the_package() -> None:
 
 
 def test_the_package_has_all_folders() -> None:
-    """What is in actcd/ gets installed. Five of its folders are links to the top level."""
+    """The folder actcd/ is the installed package. Five of its folders are links to the top level."""
     assert {path.parent.name for path in PACKAGE.glob("*/__init__.py")} == MAY_IMPORT.keys()
     links = {path.name: path.resolve() for path in PACKAGE.iterdir() if path.is_symlink()}
     assert links == {name: ROOT / name for name in ("actors", "config", "proto", "services", "wal")}
