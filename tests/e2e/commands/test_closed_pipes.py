@@ -3,6 +3,8 @@
 import os
 import re
 import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
@@ -61,3 +63,19 @@ def test_a_command_fails_if_its_output_is_cut_off(server, tmp_path, line, unbuff
         )
     assert done.returncode == 1
     assert re.fullmatch(rb"(Error: .*File too large\n)+", done.stderr)
+
+
+def test_a_command_fails_if_it_cannot_even_write_its_error():
+    with Path(os.devnull).open("rb") as read_only:
+        done = subprocess.run([*ACTCD, "--version"], stdout=read_only, stderr=read_only, check=False, timeout=120)
+    assert done.returncode == 1
+
+
+def test_a_member_ends_by_its_signal_although_its_output_fails():
+    program = (
+        "from actcd.daemon.process.run import StopSignal\n"
+        "stop = StopSignal(); stop.number = 15; print('buffered'); stop.raise_again()"
+    )
+    with Path(os.devnull).open("rb") as read_only:
+        done = subprocess.run([sys.executable, "-E", "-c", program], stdout=read_only, check=False, timeout=120)
+    assert done.returncode == -15
