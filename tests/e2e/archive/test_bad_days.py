@@ -88,8 +88,8 @@ def test_a_member_without_data_does_not_start_empty_beside_its_archive(make_serv
     assert not list(server.data_dir.rglob("restoring*"))
 
 
-def test_a_child_command_ends_with_its_parent(server):
-    command = [sys.executable, "-m", "actcd.cli.child", "lock", "of a child", "--endpoints", server.endpoint]
+def test_a_child_command_ends_with_its_parent(make_server):
+    command = [sys.executable, "-m", "actcd.cli.child", "lock", "of a child", "--endpoints", make_server().endpoint]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
         try:
             assert child.stdout.readline().startswith(b"of a child/")
