@@ -44,9 +44,9 @@ USUAL: Final = loading(os.environ)
 def may_fork(environment: Mapping[str, str]) -> bool:
     """Whether a program with *environment* would be loaded exactly like the forked process.
 
-    Always False outside of tests, because benchmarks measure the start, too.
+    Always False outside of tests, because benchmarks measure the start and the memory, too.
     """
-    return "pytest" in sys.modules and loading(environment) == USUAL
+    return "tests.conftest" in sys.modules and loading(environment) == USUAL
 
 
 class ForkedProcess:
