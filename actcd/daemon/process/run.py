@@ -29,6 +29,7 @@ from actcd.daemon.process.merge_priority import lower_merge_priority
 from actcd.daemon.process.rlimit import raise_limit
 from actcd.daemon.process.system import THIS_MACHINE, lock_memory
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
+from actcd.daemon.process.table_descriptors import limit_table_descriptors
 from actcd.daemon.reload import ConfigFile
 from actcd.daemon.server import REFUSALS, StartError, launch
 from actcd.files.errors import error_text
@@ -150,6 +151,7 @@ def serve(
     if file is not None:
         reload_on_hangup(None)
     raise_limit(logger)
+    limit_table_descriptors()
     lower_merge_priority()
     if config.member.memory_mlock:
         try:
