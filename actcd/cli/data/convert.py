@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import shutil
 import time
-from contextlib import closing
+from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
 from google.protobuf.message import DecodeError
@@ -41,7 +41,7 @@ from actcd.files.filesystem import DISK, PosixFileSystem, files_in
 from actcd.files.owners import make_folder
 from actcd.files.replace import put_in_place
 from actcd.files.streams import copy_file, remove_tree
-from actcd.files.unfinished import Unfinished, unfinished_folder
+from actcd.files.unfinished import Unfinished, tidy, unfinished_folder
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.leveldb import open_leveldb
@@ -52,7 +52,8 @@ from actcd.wal.recovery import read_log, recover
 from actcd.wal.snapshots import Snapshotter
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
+    from contextlib import AbstractContextManager
     from pathlib import Path
 
     from actcd.core.raft.messages import Entry, Snapshot
@@ -124,7 +125,7 @@ def to_actcd(
         sync_path(member)
         bbolt.rename(member / KEPT_BBOLT)
 
-    return _convert_in_place(data_dir, wal_dir, fill, take_over)
+    return _convert_in_place(data_dir, wal_dir, Unfinished(member), fill, take_over)
 
 
 def copy_original(data_dir: Path, wal_dir: Path) -> Path:
@@ -165,6 +166,7 @@ def to_etcd(store: Store, data_dir: Path, wal_dir: Path, output: Path | None) ->
             data_dir, wal_dir, output, lambda made, log: fill(made / "snap" / "db", made / "wal", made / "snap", log)
         )
     member = data_dir / "member"
+    tidy(member)  # after an interrupted conversion to actcd
     _sync_tree(member / "db")  # make the store durable that the snapshots refer to
 
     def take_over(part: Path) -> None:
@@ -173,7 +175,24 @@ def to_etcd(store: Store, data_dir: Path, wal_dir: Path, output: Path | None) ->
         remove_tree(member / "db")
         (member / "reserve").unlink(missing_ok=True)
 
-    return _convert_in_place(data_dir, wal_dir, lambda made, log: fill(made, wal_dir, member / "snap", log), take_over)
+    return _convert_in_place(
+        data_dir,
+        wal_dir,
+        _temporary_bbolt(member / "snap"),
+        lambda made, log: fill(made, wal_dir, member / "snap", log),
+        take_over,
+    )
+
+
+@contextmanager
+def _temporary_bbolt(snap: Path) -> Iterator[Path]:
+    """Provide a name inside *snap*, which may be a mount point. Both servers remove such files when they start."""
+    part = snap / "tmp-db"
+    part.unlink(missing_ok=True)  # from an interrupted attempt
+    try:
+        yield part
+    finally:
+        part.unlink(missing_ok=True)
 
 
 def keep_level(store: Store) -> str:
@@ -230,12 +249,13 @@ def _version_in(entry: Entry) -> str:
 def _convert_in_place(
     data_dir: Path,
     wal_dir: Path,
+    unfinished: AbstractContextManager[Path],
     fill: Callable[[Path, MemberLog], Converted],
     take_over: Callable[[Path], None],
 ) -> Converted:
-    _expect_log(wal_dir)
     member = data_dir / "member"
-    with Unfinished(member) as part:
+    with unfinished as part:
+        _expect_log(wal_dir)
         converted = fill(part, member_log(wal_dir, member / "snap"))
         _repair_log(wal_dir, member / "snap")
         give_to_owner(member, part)

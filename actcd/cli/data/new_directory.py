@@ -1,8 +1,9 @@
 """The folders of a restore, which may be killed at any moment, and then repeated.
 
-The data directory and the log's folder may be mount points, which cannot be renamed. So a restore keeps unfinished work
-(files/unfinished.py) inside the data directory, builds the store there, and writes the log in place. Its last step
-moves the store. Until then, a start refuses the directory, and a repetition removes the remains.
+The data directory, its folder `member` and the log's folder may be mount points, which no rename can move or cross. So
+a restore marks the data directory with unfinished work (files/unfinished.py), builds the store inside `member`, and
+writes the log in place. Its last step moves the store. Until then, a start refuses the directory, and a repetition
+removes the remains.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from actcd.daemon.bootstrap.restored_revision import RESTORED_REVISION
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import DISK, exists, files_in
 from actcd.files.owners import model_for
-from actcd.files.unfinished import Unfinished, is_unfinished_name, remove_if_abandoned, work_in
+from actcd.files.unfinished import Unfinished, is_unfinished_name, remove_if_abandoned, unfinished_folder, work_in
 from actcd.wal.errors import WalCorrupt
 from actcd.wal.log import VOLUME_NAMES, segment_content
 from actcd.wal.replay import Replayer
@@ -53,22 +54,20 @@ class NewDirectory(NamedTuple):
         member, model = self.snap.parent, model_for(self.data_dir)
         with ExitStack() as undo_folders:
             self._make_folder(self.data_dir, model, undo_folders)
-            with Unfinished(self.data_dir, RESTORE_WORK, tidies=False) as work, ExitStack() as undo:
-                work.mkdir(DIRECTORY_MODE)
+            with Unfinished(self.data_dir, RESTORE_WORK, tidies=False) as mark, ExitStack() as undo:
+                mark.mkdir(DIRECTORY_MODE)
                 sync_path(self.data_dir)
-                if not all(each == work or remove_if_abandoned(each) for each in work_in(self.data_dir, RESTORE_WORK)):
+                if not all(each == mark or remove_if_abandoned(each) for each in work_in(self.data_dir, RESTORE_WORK)):
                     raise RestoreError(f"another restore into {self.data_dir} is running")
                 self._expect_empty()  # another restore may have finished since the first check
                 self._remove_files()
                 for folder in (self.snap, self.wal_dir):
                     self._make_folder(folder, model, undo)
                 undo.callback(self._remove_files)
-                yield work
-                if model is not None:
-                    give_to_owner(model, member, self.wal_dir, work)
-                (work / "db").rename(member / "db")
-                undo.callback((member / "db").rename, work / "db")
-                sync_path(member)
+                with _building_store(member) as work:
+                    yield work
+                    if model is not None:
+                        give_to_owner(model, member, self.wal_dir, mark)
                 undo.pop_all()
             undo_folders.pop_all()
 
@@ -119,6 +118,18 @@ class NewDirectory(NamedTuple):
             if (found := self._obstacle(entry, remains) if is_needed and not entry.is_symlink() else entry) is not None:
                 return entry if entry == self.snap.parent else found  # a member's files belong together
         return None
+
+
+@contextmanager
+def _building_store(member: Path) -> Iterator[Path]:
+    for each in work_in(member):  # also that of another host name, as of a replaced container
+        remove_if_abandoned(each)
+    with unfinished_folder(member) as work, ExitStack() as undo:
+        yield work
+        (work / "db").rename(member / "db")
+        undo.callback((member / "db").rename, work / "db")
+        sync_path(member)
+        undo.pop_all()
 
 
 def _is_unused_log(segment: Path) -> bool:

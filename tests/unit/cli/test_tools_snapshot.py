@@ -387,3 +387,19 @@ def test_an_older_store_is_not_used_if_etcds_cannot_be_examined(stopped, capsys)
         program.run(["snapshot", "save", f"{stopped}.db", f"--data-dir={stopped}", "--without-log"], {}) == EXIT_FAILED
     )
     assert capsys.readouterr().err.count(f"{etcds}: Too many levels") == 2
+
+
+@pytest.mark.parametrize("folder", ["member", "member/snap"])
+def test_a_restore_and_a_return_to_etcd_rename_nothing_across_a_mount_point(snapshot, tmp_path, monkeypatch, folder):
+    data, rename = tmp_path / "data", os.rename
+    (data / folder / "lost+found").mkdir(parents=True)
+
+    def rename_in_volume(old, new):
+        if old.is_relative_to(data / folder) != new.is_relative_to(data / folder):
+            raise OSError(errno.EXDEV, os.strerror(errno.EXDEV))
+        rename(old, new)
+
+    monkeypatch.setattr(os, "rename", rename_in_volume)
+    assert run(["restore", str(snapshot), f"--data-dir={data}"]) == 0
+    assert migrate(data, "etcd") == 0
+    assert not list(data.rglob("*.part"))
