@@ -44,6 +44,7 @@ from actcd.files.streams import copy_file, remove_tree
 from actcd.files.unfinished import Unfinished, tidy, unfinished_folder
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
+from actcd.storage.bbolt.reader import HashCheck
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_errors import store_errors
 from actcd.wal.codec import decode_change
@@ -108,7 +109,7 @@ def to_actcd(
         if not force:
             _refuse_v2_keys(log, data_dir)
         with store_errors(path), closing(open_leveldb(path)) as backend:
-            import_into(bbolt, backend, progress)
+            import_into(bbolt, backend, progress, hash_check=HashCheck.SKIPPED)  # etcd never updates a hash
             store = Store.open(backend)
             if not force:
                 _refuse_newer(store)

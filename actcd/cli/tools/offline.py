@@ -27,6 +27,7 @@ from actcd.files.filesystem import DISK, exists, files_in
 from actcd.files.streams import copy_file
 from actcd.files.unfinished import unfinished_folder
 from actcd.storage.bbolt.load import import_into
+from actcd.storage.bbolt.reader import HashCheck
 from actcd.storage.leveldb import RECORDS_FOLDER, open_leveldb
 from actcd.storage.leveldb_errors import store_errors
 from actcd.storage.schema import StorageError, is_unfinished
@@ -157,7 +158,9 @@ def open_store(place: Place, progress: Progress) -> Iterator[Store]:
             _shadow(place.store, folder / "db")
         with open_copy(place.store, folder / "db") as backend:
             if place.kind is Kind.BBOLT:
-                import_into(place.store, backend, progress)
+                # A snapshot that was copied into a data directory keeps its hash while etcd changes it.
+                hash_check = HashCheck.SKIPPED if place.data_dir else HashCheck.IF_PRESENT
+                import_into(place.store, backend, progress, hash_check=hash_check)
             elif is_unfinished(backend) or needs_rebuild(backend):
                 raise NotUsable(
                     f"the store in {place.store} is incomplete: start its member, which repairs it, and stop it again"

@@ -403,3 +403,11 @@ def test_a_restore_and_a_return_to_etcd_rename_nothing_across_a_mount_point(snap
     assert run(["restore", str(snapshot), f"--data-dir={data}"]) == 0
     assert migrate(data, "etcd") == 0
     assert not list(data.rglob("*.part"))
+
+
+def test_the_outdated_hash_of_a_snapshot_that_etcd_has_used_as_its_store_is_ignored(stopped):
+    assert migrate(stopped, "etcd") == 0
+    with (stopped / "member" / "snap" / "db").open("ab") as file:
+        file.write(sha256(b"earlier contents").digest())
+    assert programs.run(programs.TOOLS["hashkv"], [str(stopped)]) == 0
+    assert migrate(stopped, "actcd") == 0
