@@ -411,3 +411,9 @@ def test_the_outdated_hash_of_a_snapshot_that_etcd_has_used_as_its_store_is_igno
         file.write(sha256(b"earlier contents").digest())
     assert programs.run(programs.TOOLS["hashkv"], [str(stopped)]) == 0
     assert migrate(stopped, "actcd") == 0
+
+
+def test_a_store_is_defragmented_after_its_log_was_moved_out_of_its_folder(stopped, tmp_path):
+    for path in (stopped / "member" / "wal").iterdir():
+        path.rename(tmp_path / path.name)
+    assert programs.run(programs.TOOLS["defrag"], [f"--data-dir={stopped}"]) == 0
