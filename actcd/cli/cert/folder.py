@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.cli.cert.authority import Authority, browser_file, holder_of, is_pair, new_authority, new_key
 from actcd.cli.tools.offline import NotUsable
 from actcd.daemon.tls.x509 import validity_of
+from actcd.files.datasync import sync_folder_if_possible
 from actcd.files.filesystem import exists
 from actcd.files.owners import as_owner, make_folder, model_for
-from actcd.files.replace import put_in_place, rename_to_new, replacing
+from actcd.files.replace import rename_to_new, replacing
 from actcd.files.streams import read_file
 from actcd.files.unfinished import PART, Unfinished, tidy
 
@@ -51,14 +52,16 @@ class Folder:
             raise NotUsable(f"{path} has no CA. To renew, give the folder of the cluster's CA with --dir")
         for folder in (path, *path.glob("*/")):  # a repetition may have nothing to write there
             tidy(folder)
-        pending = path / f"ca.pem{PART}"  # written before the key, which alone would block the next run
+        pending = path / f"ca.pem{PART}"  # marks a key whose certificate is not lost, but still to be made
         if is_new:
-            private = new_key()
             make_folder(path, model_for(path))
-            _write(pending, new_authority(private), _PUBLIC, path, replaces=True)
-            _write(key, private, _PRIVATE, None)  # no service needs it
-        if exists(pending) and not exists(certificate):
-            put_in_place(pending, certificate)
+            _write(pending, b"", _PUBLIC, path, replaces=True)
+            _write(key, new_key(), _PRIVATE, None)  # no service needs it
+        if exists(pending):
+            with suppress(FileExistsError), _content_of(key):  # a killed or overlapping run may have made it
+                _write(certificate, new_authority(read_file(key)), _PUBLIC, path)
+            pending.unlink(missing_ok=True)
+            sync_folder_if_possible(path)
         for missing in (each for each in (key, certificate) if not each.exists()):
             raise NotUsable(f"{missing} is missing. Put it back, or give another --dir for a new CA")
         with _content_of(certificate, key):

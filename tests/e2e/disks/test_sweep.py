@@ -23,7 +23,7 @@ SAMPLE = {
     "restore-to-volumes": ["kill mkdir /a/member/snap 1", "kill rename /a/member/db 1", "garbled read /s.db 4"],
     "cluster-recover": ["kill rename /a/recovered 1"],
     "archive-run": ["kill rename /saved/#/base/#-#-#T#Z.seg 1"],
-    "cert": ["kill rename /certs/ca.pem 1"],
+    "cert": ["kill link /certs/ca.pem 1"],
 }
 
 

@@ -285,3 +285,19 @@ def test_root_gives_the_service_its_files_but_no_key_of_the_ca_or_of_a_user(cert
     cert("--user=root")
     kept = {path.name for path in Path("certs").rglob("*") if path.stat().st_uid == 0}
     assert kept == {"ca.key", "users", "root.key", "root.p12", "root.pem"}
+
+
+def test_overlapping_first_runs_leave_a_usable_ca(cert, monkeypatch):
+    """Another run stores its key just before this one."""
+    link = os.link
+
+    def lose_race(part, path):
+        path.write_bytes(authority.new_key())
+        link(part, path)
+
+    with monkeypatch.context() as patch:
+        patch.setattr("os.link", lose_race)
+        assert "ca.key: File exists" in cert(code=1)
+    cert("--user", "root")
+    handshake("a.example.org", ROOTS)
+    assert not list(Path("certs").glob("*.part"))
