@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from actcd.archive.errors import ArchiveError, DamagedSegment, NoSuchObject
-from actcd.archive.format.catalog import Catalog, NotCovered
+from actcd.archive.format.catalog import CHANGES, Catalog, NotCovered
 from actcd.archive.format.joins import intact_cover
 from actcd.archive.timelines.lineage import ChoiceNeeded, candidates, choice_needed, lines_of
 
@@ -87,6 +87,28 @@ class Listing:
             return intact_cover(found, revision, self.open, faults)
         except NotCovered as error:
             raise DamagedSegment("; ".join(faults.values())) from error
+
+    def compare_overlaps(self, timeline: int, revision: int) -> list[str]:
+        """Raise BrokenTimeline if the segments with *revision* differ. Return the damage that prevents a comparison.
+
+        Only digests are read, so a segment with damaged rows still counts.
+        """
+        found = self.line(timeline).timeline
+        holding = [it for it in (*found.bases, *found.changes) if it.first_revision <= revision <= it.last_revision]
+        if len(holding) <= 1:
+            return []
+        try:
+            self.cover(timeline, revision)
+        except DamagedSegment:  # reported when the state is read
+            return []
+        damage = []
+        for entry in holding:
+            try:
+                if entry.kind == CHANGES:
+                    self.open(entry).window(revision)
+            except DamagedSegment as error:
+                damage.append(str(error))
+        return damage
 
     def each(self, entries: Sequence[Entry], read: Callable[[Segment], T]) -> Iterator[T]:
         """Yield the result of *read* for each segment, in order."""

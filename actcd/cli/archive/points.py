@@ -73,10 +73,18 @@ def noted_points(archive: Archive, *moments: Moment | None) -> list[Point]:
         point = archive.point(at)
         if at is None and _age_s(line := archive.listing.line(point.timeline)) > STALE_S:
             point = point._replace(complete_ms=line.complete_ms)
-        points.append(point)
+        points.append(compared(archive, point))
     for uncertainty in dict.fromkeys(uncertainty for point in points for uncertainty in _uncertainties(point)):
         _note(uncertainty)
     return points
+
+
+def compared(archive: Archive, point: Point) -> Point:
+    """Return *point*. Raise BrokenTimeline if two stores have written it, and print a note if damage may hide that."""
+    listing = archive.listing
+    for damage in listing.again(lambda: listing.compare_overlaps(point.timeline, point.revision)):
+        _note(f"{damage}. If another store has written it, that store may have had another revision {point.revision}")
+    return point
 
 
 def _uncertainties(point: Point) -> Iterator[str]:
@@ -109,7 +117,7 @@ def _before_delete(archive: Archive, given: Invocation, cluster_revision: int) -
     if not deleted:
         hints = "; ".join(filter(None, (lack, other_timelines(archive))))
         raise CommandError(f"the archive contains no deletion of {key!r}{hints and f': {hints}'}")
-    point = archive.point(deleted - 1)
+    point = compared(archive, archive.point(deleted - 1))
     if lack:
         uncertainty = f"{key!r} may have been deleted again after revision {deleted}: {lack}"
         if cluster_revision > deleted:

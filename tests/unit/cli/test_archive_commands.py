@@ -399,3 +399,29 @@ def test_a_missing_package_is_named_and_is_no_fault_of_the_archive(source, tmp_p
     out, err = capsys.readouterr()
     assert f"{package.partition('.')[0]}: pip install 'actcd[archive" in err
     assert not out
+
+
+@pytest.mark.parametrize("words", ["get a", "restore --snapshot-file=new", "verify"])
+@pytest.mark.parametrize(("offset", "code", "text"), [(24, 1, "two stores"), (None, 0, "If another store")])
+def test_damage_never_hides_a_second_store_silently(source, tmp_path, monkeypatch, capsys, words, offset, code, text):
+    """Digests prove it despite damaged rows. A segment that is cut off has none."""
+    monkeypatch.chdir(tmp_path)
+    entry = other_store(source, 8).save(8)
+    if offset is None:
+        cut_off(source, entry)
+    else:
+        data = bytearray(source.objects.get(entry.path))
+        data[offset] ^= 1
+        source.objects.put(entry.path, bytes(data))
+    command, *rest = words.split()
+    run(command, "archive", *rest, code=code)
+    assert text in "".join(capsys.readouterr())
+
+
+def test_a_history_of_two_stores_gets_a_note(source, tmp_path, capsys):
+    other_store(source, 8).save(8)
+    run("history", tmp_path / "archive", "a")
+    assert "two stores have written timeline 1" in capsys.readouterr().err
+    cut_off(source, other_store(source, 8).save(8))
+    run("history", tmp_path / "archive", "a")
+    assert "If another store" in capsys.readouterr().err
