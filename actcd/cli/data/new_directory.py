@@ -1,9 +1,8 @@
 """The folders of a restore, which may be killed at any moment, and then repeated.
 
 The data directory, its folder `member` and the log's folder may be mount points, which no rename can move or cross. So
-a restore marks the data directory with unfinished work (files/unfinished.py), builds the store inside `member`, and
-writes the log in place. Its last step moves the store. Until then, a start refuses the directory, and a repetition
-removes the remains.
+a restore keeps unfinished work (files/unfinished.py) inside `member`, builds the store there, and writes the log in
+place. Its last step moves the store. Until then, a start refuses the directory, and a repetition removes the remains.
 """
 
 from __future__ import annotations
@@ -14,12 +13,12 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.cli.data.owners import give_to_owner
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.types import Index, Term
-from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE, RESTORE_WORK, has_unfinished_restore
+from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE, RESTORE_WORK, has_unfinished_restore, restore_work_in
 from actcd.daemon.bootstrap.restored_revision import RESTORED_REVISION
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import DISK, exists, files_in
 from actcd.files.owners import model_for
-from actcd.files.unfinished import Unfinished, is_unfinished_name, remove_if_abandoned, unfinished_folder, work_in
+from actcd.files.unfinished import Unfinished, is_unfinished_name, remove_if_abandoned
 from actcd.wal.errors import WalCorrupt
 from actcd.wal.log import VOLUME_NAMES, segment_content
 from actcd.wal.replay import Replayer
@@ -53,21 +52,23 @@ class NewDirectory(NamedTuple):
         self._expect_empty()
         member, model = self.snap.parent, model_for(self.data_dir)
         with ExitStack() as undo_folders:
-            self._make_folder(self.data_dir, model, undo_folders)
-            with Unfinished(self.data_dir, RESTORE_WORK, tidies=False) as mark, ExitStack() as undo:
-                mark.mkdir(DIRECTORY_MODE)
-                sync_path(self.data_dir)
-                if not all(each == mark or remove_if_abandoned(each) for each in work_in(self.data_dir, RESTORE_WORK)):
+            self._make_folder(member, model, undo_folders)
+            with Unfinished(member, RESTORE_WORK, tidies=False) as work, ExitStack() as undo:
+                work.mkdir(DIRECTORY_MODE)
+                sync_path(member)
+                if not all(each == work or remove_if_abandoned(each) for each in restore_work_in(self.data_dir)):
                     raise RestoreError(f"another restore into {self.data_dir} is running")
                 self._expect_empty()  # another restore may have finished since the first check
                 self._remove_files()
                 for folder in (self.snap, self.wal_dir):
                     self._make_folder(folder, model, undo)
                 undo.callback(self._remove_files)
-                with _building_store(member) as work:
-                    yield work
-                    if model is not None:
-                        give_to_owner(model, member, self.wal_dir, mark)
+                yield work
+                if model is not None:
+                    give_to_owner(model, member, self.wal_dir)
+                (work / "db").rename(member / "db")
+                undo.callback((member / "db").rename, work / "db")
+                sync_path(member)
                 undo.pop_all()
             undo_folders.pop_all()
 
@@ -118,18 +119,6 @@ class NewDirectory(NamedTuple):
             if (found := self._obstacle(entry, remains) if is_needed and not entry.is_symlink() else entry) is not None:
                 return entry if entry == self.snap.parent else found  # a member's files belong together
         return None
-
-
-@contextmanager
-def _building_store(member: Path) -> Iterator[Path]:
-    for each in work_in(member):  # also that of another host name, as of a replaced container
-        remove_if_abandoned(each)
-    with unfinished_folder(member) as work, ExitStack() as undo:
-        yield work
-        (work / "db").rename(member / "db")
-        undo.callback((member / "db").rename, work / "db")
-        sync_path(member)
-        undo.pop_all()
 
 
 def _is_unused_log(segment: Path) -> bool:

@@ -152,7 +152,7 @@ def take(path: str | Path, wal_dir: str | Path, log: Log, *, durable: bool = Tru
     for directory in (root, root / "member", root / "member" / "snap", wal):
         _create(directory, log)
     taken = DataDirectory(root, wal, found.content, _lock(root))
-    for work in (*work_in(root, RESTORE_WORK), *work_in(root / "member")):  # of killed commands that were not repeated
+    for work in (*restore_work_in(root), *work_in(root / "member")):  # of killed commands that were not repeated
         remove_if_abandoned(work)
     if durable:
         # Sync existing folders, too: the process that created them may have crashed before the sync.
@@ -165,9 +165,14 @@ def take(path: str | Path, wal_dir: str | Path, log: Log, *, durable: bool = Tru
     return taken
 
 
+def restore_work_in(root: Path) -> list[Path]:
+    """Return the work of running and killed restores. Some builds kept it beside `member`. Raises OSError."""
+    return [work for folder in (root, root / "member") if exists(folder) for work in work_in(folder, RESTORE_WORK)]
+
+
 def has_unfinished_restore(root: Path) -> bool:
     """Return whether a restore has begun in *root*, and has not put its store into place. Raises OSError."""
-    return exists(root) and bool(work_in(root, RESTORE_WORK)) and not exists(root / "member" / "db")
+    return bool(restore_work_in(root)) and not exists(root / "member" / "db")
 
 
 def _refuse_etcds(root: Path, wal_dir: str | Path) -> None:

@@ -277,11 +277,20 @@ def test_a_running_restore_is_not_disturbed_by_a_second_one(snapshot, tmp_path, 
     assert sorted(path.name for path in data.rglob("*")) == ["db", "member", "snap", "wal"]
 
 
+def test_a_restore_writes_nothing_beside_an_existing_member_folder(snapshot, tmp_path):
+    """In a container with a volume at that folder, the data directory itself may be read-only."""
+    (tmp_path / "data" / "member").mkdir(parents=True)
+    os.utime(tmp_path / "data", (0, 0))
+    assert run(["restore", str(snapshot), f"--data-dir={tmp_path}/data"]) == 0
+    assert (tmp_path / "data").stat().st_mtime == 0
+
+
+@pytest.mark.parametrize("folder", ["", "member"])
 @pytest.mark.parametrize("term", [1, 2])
-def test_a_repeated_restore_removes_no_log_that_a_member_has_used(snapshot, tmp_path, term):
+def test_a_repeated_restore_removes_no_log_that_a_member_has_used(snapshot, tmp_path, term, folder):
     data, wal = tmp_path / "data", tmp_path / "wal"
-    data.mkdir()
-    os.close(Unfinished(data, RESTORE_WORK)._descriptor)  # killed
+    (data / folder).mkdir(parents=True)
+    os.close(Unfinished(data / folder, RESTORE_WORK)._descriptor)  # killed
     WriteAheadLog.create(wal, PosixFileSystem(), Metadata(1, 1), hard_state=HardState(term, 1, 0)).close()
     assert run(["restore", str(snapshot), f"--data-dir={data}", f"--wal-dir={wal}"]) == (
         0 if term == 1 else EXIT_FAILED
