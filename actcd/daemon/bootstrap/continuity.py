@@ -56,8 +56,8 @@ def check_continuity(
             return lost
     raise InconsistentData(
         f"the store {store} has applied entries up to {applied}, but the write-ahead log {wal_dir} holds {first + 1} "
-        f"to {last}: they do not match, or part of one was lost. Put the missing files back, or restore both from the "
-        f"same backup{f'. {rescue_advice(data_dir)}' if applied else ''}"
+        f"to {last}: they do not match, or part of one was lost. Correct wal-dir, put the missing files back, or "
+        f"restore both from the same backup{f'. {rescue_advice(data_dir)}' if applied else ''}"
     )
 
 
