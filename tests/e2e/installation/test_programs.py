@@ -209,8 +209,10 @@ def is_compacted(read: Any, request: rpc_pb2.RangeRequest) -> bool:
 
 
 @needs("coredns")
-def test_coredns(tmp_path: Path, server: Server, port: int) -> None:
+def test_coredns(tmp_path: Path, server: Server) -> None:
     """CoreDNS answers with the names that the store currently has."""
+    with reserve_port() as reservation:  # not kept, because it takes the UDP port, which CoreDNS needs
+        port = reservation.getsockname()[1]
     (tmp_path / "Corefile").write_text(
         f"example.org:{port} {{\n etcd {{\n path /skydns\n endpoint http://{server.endpoint}\n }}\n errors\n}}\n"
     )
