@@ -49,8 +49,8 @@ class HardLinks:
             self._add(name)
         for name in self._names - names:
             self._names.remove(name)
-            # LevelDB maps tables into memory. It deletes a name only when no version of the database uses the file, and
-            # so no reader does.
+            # Truncating the file is safe: LevelDB deletes a name only when no version of the database uses the file,
+            # and so no reader does.
             with suppress(OSError):  # the next start deletes the rest
                 delete_in_pieces(self._folder / name)
 
