@@ -167,7 +167,11 @@ def take(path: str | Path, wal_dir: str | Path, log: Log, *, durable: bool = Tru
 
 def restore_work_in(root: Path) -> list[Path]:
     """Return the work of running and killed restores. Some builds kept it beside `member`. Raises OSError."""
-    return [work for folder in (root, root / "member") if exists(folder) for work in work_in(folder, RESTORE_WORK)]
+    found: list[Path] = []
+    for folder in (root, root / "member"):
+        with suppress(FileNotFoundError, NotADirectoryError):
+            found += work_in(folder, RESTORE_WORK)
+    return found
 
 
 def has_unfinished_restore(root: Path) -> bool:
