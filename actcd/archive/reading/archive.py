@@ -130,6 +130,7 @@ class Archive:
         listing, name = self.listing, encode(key)
 
         def read() -> list[Change]:
+            listing.warn_of_second_store(self.newest())
             stretches = _stretches(self.newest())
             found = listing.each([each.entry for each in stretches], lambda segment: _changes(segment, name))
             return [each for stretch, changes in zip(stretches, found, strict=True) for each in stretch.of(changes)]
@@ -139,6 +140,7 @@ class Archive:
     def history_before(self, key: Text, revision: int = 0) -> Iterator[Change]:
         """Yield the changes of *key* before *revision* (0: all), newest first. Segments are read only when needed."""
         listing, name = self.listing, encode(key)
+        listing.again(lambda: listing.warn_of_second_store(self.newest()))
         stretches = _stretches(self.newest())
         before = revision or stretches[-1].until + 1
         while stretches:

@@ -7,16 +7,17 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from actcd.archive.errors import ArchiveError, DamagedSegment, NoSuchObject
+from actcd.archive.errors import ArchiveError, BrokenTimeline, DamagedSegment, NoSuchObject
 from actcd.archive.format.catalog import CHANGES, Catalog, NotCovered
-from actcd.archive.format.joins import intact_cover
+from actcd.archive.format.joins import check_last_overlap, intact_cover
 from actcd.archive.timelines.lineage import ChoiceNeeded, candidates, choice_needed, lines_of
+from actcd.client.log import warn_once
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from actcd.archive.buckets.objects import Objects
-    from actcd.archive.format.catalog import Cover, Entry
+    from actcd.archive.format.catalog import Cover, Entry, Timeline
     from actcd.archive.format.segment import Segment
     from actcd.archive.timelines.lineage import Line
 
@@ -37,6 +38,8 @@ class Listing:
         self.chosen = chosen
         self.command: Callable[[str], str] | None = None
         """Returns the reader's command line with another flag, for refusals."""
+        self.warn: Callable[[str], None] = warn_once
+        """Tells the reader that a result may be that of another store."""
         self.open = lru_cache(_SEGMENTS_OPEN_MAX)(lambda entry: objects.segment(entry.path, entry.size_bytes))
         self.refresh()
 
@@ -84,31 +87,33 @@ class Listing:
         with suppress(DamagedSegment):  # only to open them at the same time
             list(self.each((named.base, *named.changes), lambda _: None))
         try:
-            return intact_cover(found, revision, self.open, faults)
+            cover = intact_cover(found, revision, self.open, faults)
         except NotCovered as error:
             raise DamagedSegment("; ".join(faults.values())) from error
+        self._warn_of_uncompared(found, revision)
+        return cover
 
-    def compare_overlaps(self, timeline: int, revision: int) -> list[str]:
-        """Raise BrokenTimeline if the segments with *revision* differ. Return the damage that prevents a comparison.
+    def check_overlap(self, timeline: Timeline, revision: int) -> None:
+        """Raise BrokenTimeline if the segments with *revision* differ, even if their rows are damaged."""
+        if _overlapping(timeline, revision):
+            with suppress(DamagedSegment):  # reported when the state is read
+                self.cover(timeline.number, revision)
 
-        Only digests are read, so a segment with damaged rows still counts.
-        """
-        found = self.line(timeline).timeline
-        holding = [it for it in (*found.bases, *found.changes) if it.first_revision <= revision <= it.last_revision]
-        if len(holding) <= 1:
-            return []
+    def warn_of_second_store(self, timeline: Timeline) -> None:
+        """Warn if the end of *timeline* may mix the changes of two stores."""
         try:
-            self.cover(timeline, revision)
-        except DamagedSegment:  # reported when the state is read
-            return []
-        damage = []
-        for entry in holding:
+            check_last_overlap(timeline, self.open)
+        except BrokenTimeline as error:
+            self.warn(str(error))
+        self._warn_of_uncompared(timeline, timeline.latest())
+
+    def _warn_of_uncompared(self, timeline: Timeline, revision: int) -> None:
+        """Warn of segments with unreadable digests, without which a second store looks like a healthy overlap."""
+        for entry in _overlapping(timeline, revision):
             try:
-                if entry.kind == CHANGES:
-                    self.open(entry).window(revision)
+                self.open(entry).window(revision)
             except DamagedSegment as error:
-                damage.append(str(error))
-        return damage
+                self.warn(f"{error}. If another store has written it, that store had its own revision {revision}")
 
     def each(self, entries: Sequence[Entry], read: Callable[[Segment], T]) -> Iterator[T]:
         """Yield the result of *read* for each segment, in order."""
@@ -117,3 +122,9 @@ class Listing:
             return
         with ThreadPoolExecutor(_REQUESTS_MAX) as pool:
             yield from pool.map(lambda entry: read(self.open(entry)), entries)
+
+
+def _overlapping(timeline: Timeline, revision: int) -> list[Entry]:
+    """Return the segments of changes that share *revision* with another segment."""
+    found = [it for it in (*timeline.bases, *timeline.changes) if it.first_revision <= revision <= it.last_revision]
+    return [entry for entry in found if entry.kind == CHANGES] if len(found) > 1 else []

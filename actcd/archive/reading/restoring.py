@@ -72,6 +72,7 @@ def prepare(
 
 def _prepare(archive: Archive, point: Point, copies: Copies, progress: Progress) -> tuple[Plan, str]:
     timeline = archive.timeline(point.timeline)
+    archive.listing.check_overlap(timeline, point.revision)
     faults: dict[Entry, str] = {}
     try:
         cover = intact_cover(timeline, point.revision, copies.segment, faults)

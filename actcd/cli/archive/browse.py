@@ -5,10 +5,8 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from actcd.archive.errors import BrokenTimeline
-from actcd.archive.format.joins import check_last_overlap
 from actcd.archive.moments import milliseconds, show_moment
-from actcd.archive.reading.points import Point, missing
+from actcd.archive.reading.points import missing
 from actcd.cli.archive.common import (
     AT,
     IDENTITY,
@@ -24,7 +22,7 @@ from actcd.cli.archive.common import (
     reported,
     time_in,
 )
-from actcd.cli.archive.points import compared, noted_points
+from actcd.cli.archive.points import noted_points
 from actcd.cli.archive.showing import (
     change_fields,
     change_line,
@@ -133,12 +131,6 @@ def _history(given: Invocation) -> None:
     with reported():
         archive = opened(url, given)
         changes = list(archive.history(key))
-        try:
-            archive.listing.again(lambda: check_last_overlap(archive.newest(), archive.listing.open))
-            newest = archive.newest()
-            compared(archive, Point(newest.number, newest.latest(), 0))
-        except BrokenTimeline as error:
-            sys.stderr.write(f"note: {error}\n")
     if others := other_timelines(archive):
         sys.stderr.write(f"note: {others}\n")
     if given[_TEXT_OR_JSON] == "json":

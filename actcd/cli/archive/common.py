@@ -7,6 +7,7 @@ import signal
 import sys
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from functools import cache
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.buckets.objects import open_objects
@@ -124,7 +125,12 @@ def opened(url: str, given: Invocation) -> Archive:
     """Open the archive. Raises ArchiveError."""
     archive = Archive(objects_at(url), timeline=given[TIMELINE], identity=given[IDENTITY])
     archive.listing.command = given.command_line
+    archive.listing.warn = cache(print_note)
     return archive
+
+
+def print_note(text: str) -> None:
+    sys.stderr.write(f"note: {text}\n")
 
 
 def described(point: Point) -> str:

@@ -6,7 +6,6 @@ writer and then refuses. Without a cluster to compare with, as in a disaster, it
 
 from __future__ import annotations
 
-import sys
 import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
@@ -15,7 +14,7 @@ from actcd.archive.errors import NoSuchObject
 from actcd.archive.moments import show_moment
 from actcd.archive.timelines.identity import Refused, read_identity
 from actcd.archive.timelines.writer_lock import STALE_S
-from actcd.cli.archive.common import AT, BEFORE_DELETE, REVISION, TIMELINE, moment, other_timelines
+from actcd.cli.archive.common import AT, BEFORE_DELETE, REVISION, TIMELINE, moment, other_timelines, print_note
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.core.membership.succession import are_related
 
@@ -73,18 +72,10 @@ def noted_points(archive: Archive, *moments: Moment | None) -> list[Point]:
         point = archive.point(at)
         if at is None and _age_s(line := archive.listing.line(point.timeline)) > STALE_S:
             point = point._replace(complete_ms=line.complete_ms)
-        points.append(compared(archive, point))
+        points.append(point)
     for uncertainty in dict.fromkeys(uncertainty for point in points for uncertainty in _uncertainties(point)):
-        _note(uncertainty)
+        print_note(uncertainty)
     return points
-
-
-def compared(archive: Archive, point: Point) -> Point:
-    """Return *point*. Raise BrokenTimeline if two stores have written it, and print a note if damage may hide that."""
-    listing = archive.listing
-    for damage in listing.again(lambda: listing.compare_overlaps(point.timeline, point.revision)):
-        _note(f"{damage}. If another store has written it, that store may have had another revision {point.revision}")
-    return point
 
 
 def _uncertainties(point: Point) -> Iterator[str]:
@@ -117,12 +108,12 @@ def _before_delete(archive: Archive, given: Invocation, cluster_revision: int) -
     if not deleted:
         hints = "; ".join(filter(None, (lack, other_timelines(archive))))
         raise CommandError(f"the archive contains no deletion of {key!r}{hints and f': {hints}'}")
-    point = compared(archive, archive.point(deleted - 1))
+    point = archive.point(deleted - 1)
     if lack:
         uncertainty = f"{key!r} may have been deleted again after revision {deleted}: {lack}"
         if cluster_revision > deleted:
             raise _refusal(given, point, uncertainty, "state before a deletion of that key")
-        _note(uncertainty)
+        print_note(uncertainty)
     return point
 
 
@@ -148,7 +139,9 @@ def _await_revision(archive: Archive, revision: int) -> None:
         if left_s < 0 or line.complete_ms > asked_ms + STALE_S * 1000:
             return
         if not is_noted:
-            _note(f"waiting for the writer to archive revision {revision}; the last is {line.timeline.last_revision}")
+            print_note(
+                f"waiting for the writer to archive revision {revision}; the last is {line.timeline.last_revision}"
+            )
             is_noted = True
         time.sleep(1.0)
         archive.listing.refresh()
@@ -175,7 +168,3 @@ def _refusal(given: Invocation, point: Point, cause: str, state: str) -> Command
     flags = f"--timeline={point.timeline}", f"--revision={point.revision}"
     command = given.command_line(*flags, without=(AT, BEFORE_DELETE, TIMELINE))
     return CommandError(f"{cause}. Nothing was changed. To take the last archived {state}, run:\n  {command}")
-
-
-def _note(text: str) -> None:
-    sys.stderr.write(f"note: {text}\n")

@@ -18,7 +18,6 @@ from actcd.archive.reading.verify import verify
 from actcd.archive.timelines.pruning import plan_pruning, prune
 from actcd.archive.timelines.retention import DAY_MS, Policy
 from actcd.cli.archive.common import IDENTITY, KEEP_FLAGS, TIMELINE, URL, YES, described, opened, place, reported
-from actcd.cli.archive.points import compared
 from actcd.cli.client.connection import Method
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import DISCOVERY_SRV, ENDPOINTS, GLOBAL, client_of
@@ -79,7 +78,7 @@ def _verify(given: Invocation) -> None:
                 faults.append(fault)
                 put_line(fault)
         try:
-            plan = prepare(archive, compared(archive, archive.point()), folder, progress)
+            plan = prepare(archive, archive.point(), folder, progress)
         except (MissingKey, ObjectsError):
             raise
         except ArchiveError as error:

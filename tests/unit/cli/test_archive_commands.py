@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import google_crc32c
 import pytest
 
+from actcd.archive import Archive
 from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.layout import Position, Stamp
 from actcd.archive.moments import show_moment
@@ -425,3 +426,10 @@ def test_a_history_of_two_stores_gets_a_note(source, tmp_path, capsys):
     cut_off(source, other_store(source, 8).save(8))
     run("history", tmp_path / "archive", "a")
     assert "If another store" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("method", ["get", "range", "history", "history_before"])
+def test_a_program_is_warned_if_damage_may_hide_a_second_store(source, tmp_path, caplog, method):
+    cut_off(source, other_store(source, 8).save(8))
+    list(getattr(Archive(str(tmp_path / "archive")), method)("a") or ())
+    assert "If another store" in caplog.text
