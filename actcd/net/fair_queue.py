@@ -103,6 +103,9 @@ class FairQueue:
     """The queue of one listener, used only on its event loop.  *now* returns monotonic seconds."""
 
     def __init__(self, now: Callable[[], float]) -> None:
+        self.cpu_time: Callable[[], float] | None = None
+        """If set, connections are charged by this clock.  A pause of the thread can equal hundreds of requests, and the
+        connection that it interrupts would wait until all others have sent as many."""
         self._now = now
         self._waiting: list[tuple[float, int, QueuedConnection]] = []
         self._arrivals = _Arrivals(self.put)
@@ -164,6 +167,7 @@ class FairQueue:
 
     def _serve(self, reader: QueuedConnection) -> None:
         began_s = self._now()
+        began_cpu_s = 0.0 if self.cpu_time is None else self.cpu_time()
         more, is_shared = False, reader is self._arrivals
         try:
             more = reader.proceed()
@@ -175,6 +179,8 @@ class FairQueue:
                 self._spent_s += took_s * TURN_S / HURRIED_TURN_S
             else:
                 self._spent_s += took_s * FLOOD_WEIGHT if more and not is_shared else took_s
+            if self.cpu_time is not None:
+                took_s = min(took_s, self.cpu_time() - began_cpu_s)  # that clock is coarse on some systems
             self._fair_share_s += took_s / (len(self._waiting) + 1)
             if more or self._waiting:  # time that no other input has wanted does not use up the credit
                 reader.used_s += took_s / min(len(self._waiting) or 1, ARRIVALS_WEIGHT_MAX) if is_shared else took_s

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -34,6 +35,8 @@ class GrpcioListener(NativeListener):
     async def start(self, sockets: Sequence[socket.socket]) -> None:
         self._grpcio.start()
         await super().start(sockets)
+        assert self._server is not None
+        self._server.input.cpu_time = time.thread_time  # grpcio's threads interrupt this one
 
     @property
     @override

@@ -216,3 +216,14 @@ def test_begun_handshakes_and_light_clients_come_before_new_connections():
     world.turn(*fleet, light)
     world.turn()
     assert {light, fleet[-1]} <= set(world.served[:5])
+
+
+def test_with_a_cpu_clock_a_pause_of_the_thread_does_not_starve_the_connection_that_it_interrupts():
+    world = World()
+    world.queue.cpu_time = lambda: len(world.served) * TURN_S
+    interrupted, busy = world.connection(1.0, TURN_S), world.connection(*[TURN_S] * 100)
+    world.queue.put(interrupted)
+    world.queue.put(busy)
+    for _ in range(10):
+        world.turn()
+    assert not interrupted.pieces_s
