@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import sys
 import termios
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
@@ -42,14 +43,17 @@ def common_name(transport: asyncio.BaseTransport) -> str | None:
     return common_name_in(certificate) if certificate else None
 
 
-def is_sending(transport: asyncio.Transport) -> bool:
-    """Whether the kernel has bytes that the client's machine has not acknowledged.  Only Linux reports that."""
+def unacknowledged_bytes(transport: asyncio.Transport) -> int:
+    """Return the kernel's bytes that the client's machine has not acknowledged.  Only Linux reports them.
+
+    They show the progress of a slow reader: the kernel accepts more only after a third of its buffer of up to 4 MB.
+    """
     # A Unix socket would count the bytes that its client has not read.
     is_tcp = isinstance(transport.get_extra_info("peername"), tuple)
     if is_tcp and (connected := transport.get_extra_info("socket")) is not None:
         with suppress(OSError, ValueError):
-            return any(fcntl.ioctl(connected.fileno(), termios.TIOCOUTQ, bytes(4)))
-    return False
+            return int.from_bytes(fcntl.ioctl(connected.fileno(), termios.TIOCOUTQ, bytes(4)), sys.byteorder)
+    return 0
 
 
 def buffered_bytes(transport: asyncio.Transport) -> int:
@@ -84,15 +88,20 @@ class _DelayedClose:
     def __init__(self, transport: asyncio.Transport, deadlines: TimerWheel, now: Callable[[], float]) -> None:
         self._transport = transport
         self._deadlines = deadlines
-        self._left_bytes = buffered_bytes(transport)
+        self._left_bytes = self._count_left()
         self._wait(now())
 
     def expired(self, now_s: float) -> None:
-        left_bytes, self._left_bytes = self._left_bytes, buffered_bytes(self._transport)
+        left_bytes, self._left_bytes = self._left_bytes, self._count_left()
         if self._left_bytes < left_bytes:
             self._wait(now_s)
         else:
             self._transport.abort()
+
+    def _count_left(self) -> int:
+        """Return 0 once the kernel has all bytes, because it also delivers them after the close."""
+        size_bytes = buffered_bytes(self._transport)
+        return size_bytes + unacknowledged_bytes(self._transport) if size_bytes else 0
 
     def _wait(self, now_s: float) -> None:
         self._deadlines.add(self, now_s + (STALL_S if self._left_bytes else LINGER_S))

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final
 
-from actcd.net.lingering_close import STALL_S, buffered_bytes, lingering_close
+from actcd.net.lingering_close import STALL_S, buffered_bytes, lingering_close, unacknowledged_bytes
 
 if TYPE_CHECKING:
     import asyncio
@@ -34,7 +34,7 @@ class Output:
         self._is_paused = False
         self._is_closing = False
         self._left_bytes = 0
-        """The unsent bytes when the progress of a close was last checked."""
+        """The undelivered bytes when the progress of a close was last checked."""
 
     @property
     def unsent_bytes(self) -> int:
@@ -88,7 +88,7 @@ class Output:
             self._expect_progress(self._server.now())
 
     def expired(self, now_s: float) -> None:
-        if self._is_closing and self.unsent_bytes < self._left_bytes:
+        if self._is_closing and self.unsent_bytes + unacknowledged_bytes(self._transport) < self._left_bytes:
             self._expect_progress(now_s)
         elif self._is_closing:
             self.abort()
@@ -102,7 +102,7 @@ class Output:
         self._on_room, self._is_closing, self._queued_bytes = None, False, 0
 
     def _expect_progress(self, now_s: float) -> None:
-        self._left_bytes = self.unsent_bytes
+        self._left_bytes = self.unsent_bytes + unacknowledged_bytes(self._transport)
         self._server.deadlines.add(self, now_s + STALL_S)
 
     def _schedule(self) -> None:

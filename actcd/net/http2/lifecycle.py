@@ -13,7 +13,7 @@ from actcd.net.http2 import frames
 from actcd.net.http2.frames import ErrorCode
 from actcd.net.http2.uploads import Uploads
 from actcd.net.http2.writer import CONGESTED_BYTES, QUEUED_BYTES_MAX, ConnectionWriter
-from actcd.net.lingering_close import is_sending, lingering_close
+from actcd.net.lingering_close import lingering_close, unacknowledged_bytes
 from actcd.net.rpc import Code, Status
 
 if TYPE_CHECKING:
@@ -204,7 +204,7 @@ class ConnectionLifecycle(ConnectionWriter):
             self.transport.abort()
         elif self.block_since_s is not None and now_s - self.block_since_s >= limits.header_timeout_s:
             self.fail(ErrorCode.ENHANCE_YOUR_CALM, "header block not complete in time")
-        elif self._draining and is_sending(self.transport):  # on a slow link, the ping waits behind responses
+        elif self._draining and unacknowledged_bytes(self.transport):  # on a slow link, the ping waits behind responses
             self.check_at(now_s + DRAIN_PING_S_MAX)
         elif self._draining:
             self.pong(_DRAIN_PING)

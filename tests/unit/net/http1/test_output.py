@@ -1,10 +1,13 @@
 """A large response goes to the transport in pieces, and no close cuts it short while its client reads."""
 
+import socket
+
 import pytest
 
 from actcd.net.http1.output import WRITE_BYTES_MAX
 from actcd.net.http1.websocket import PING
 from actcd.net.lingering_close import STALL_S
+from tests.support.linux import needs_linux
 from tests.unit.net.http1.browser import GET, Browser, ok
 
 BODY = bytes(range(251)) * (5 * WRITE_BYTES_MAX // 251 + 1)
@@ -67,3 +70,21 @@ def test_pings_are_not_read_while_their_answers_would_pile_up():
     socket.resume_writing()
     assert browser.ask(b"").endswith(b"\x8a\x00")
     assert browser.transport.is_reading()
+
+
+@needs_linux
+@pytest.mark.parametrize("has_queue", [True, False])
+def test_a_close_waits_for_a_client_that_reads_only_from_the_kernels_buffer(has_queue):
+    browser = answered(HOLD) if has_queue else Browser()
+    browser.transport.buffered_bytes = 1
+    with socket.create_server(("127.0.0.1", 0)) as port, socket.create_connection(port.getsockname()) as link:
+        browser.transport.get_extra_info = {"socket": link, "peername": link.getpeername()}.get
+        sent_bytes = link.send(bytes(8 << 20), socket.MSG_DONTWAIT)
+        browser.connection.close()
+        with port.accept()[0] as reader:
+            reader.recv(sent_bytes, socket.MSG_WAITALL)
+            browser.world.loop.advance(STALL_S + 0.1)
+            assert not browser.transport.aborted
+            for _ in range(3):
+                browser.world.loop.advance(STALL_S + 0.1)
+            assert browser.transport.aborted
