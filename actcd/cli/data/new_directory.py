@@ -1,8 +1,9 @@
 """The folders of a restore, which may be killed at any moment, and then repeated.
 
 The data directory, its folder `member` and the log's folder may be mount points, which no rename can move or cross. So
-a restore keeps unfinished work (files/unfinished.py) inside `member`, builds the store there, and writes the log in
-place. Its last step moves the store. Until then, a start refuses the directory, and a repetition removes the remains.
+a restore keeps unfinished work (files/unfinished.py) inside the data directory, or inside `member` if that exists. It
+builds the store there, and writes the log in place. Its last step moves the store. Until then, a start refuses the
+directory, and a repetition removes the remains.
 """
 
 from __future__ import annotations
@@ -52,10 +53,11 @@ class NewDirectory(NamedTuple):
         self._expect_empty()
         member, model = self.snap.parent, model_for(self.data_dir)
         with ExitStack() as undo_folders:
-            self._make_folder(member, model, undo_folders)
-            with Unfinished(member, RESTORE_WORK, tidies=False) as work, ExitStack() as undo:
+            self._make_folder(self.data_dir, model, undo_folders)
+            place = member if exists(member) else self.data_dir  # a kill must leave no new `member` without the work
+            with Unfinished(place, RESTORE_WORK, tidies=False) as work, ExitStack() as undo:
                 work.mkdir(DIRECTORY_MODE)
-                sync_path(member)
+                sync_path(place)
                 if not all(each == work or remove_if_abandoned(each) for each in restore_work_in(self.data_dir)):
                     raise RestoreError(f"another restore into {self.data_dir} is running")
                 self._expect_empty()  # another restore may have finished since the first check
@@ -65,7 +67,7 @@ class NewDirectory(NamedTuple):
                 undo.callback(self._remove_files)
                 yield work
                 if model is not None:
-                    give_to_owner(model, member, self.wal_dir)
+                    give_to_owner(model, member, self.wal_dir, work)
                 (work / "db").rename(member / "db")
                 undo.callback((member / "db").rename, work / "db")
                 sync_path(member)

@@ -166,7 +166,7 @@ def take(path: str | Path, wal_dir: str | Path, log: Log, *, durable: bool = Tru
 
 
 def restore_work_in(root: Path) -> list[Path]:
-    """Return the work of running and killed restores. Some builds kept it beside `member`. Raises OSError."""
+    """Return the work of running and killed restores. Raises OSError."""
     found: list[Path] = []
     for folder in (root, root / "member"):
         with suppress(FileNotFoundError, NotADirectoryError):
