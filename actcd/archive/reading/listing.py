@@ -39,7 +39,7 @@ class Listing:
         self.command: Callable[[str], str] | None = None
         """Returns the reader's command line with another flag, for refusals."""
         self.warn: Callable[[str], None] = warn_once
-        """Tells the reader that a result may be that of another store."""
+        """Receives the warnings that a result may come from another store."""
         self.open = lru_cache(_SEGMENTS_OPEN_MAX)(lambda entry: objects.segment(entry.path, entry.size_bytes))
         self.refresh()
 
