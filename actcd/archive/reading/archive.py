@@ -130,8 +130,9 @@ class Archive:
         listing, name = self.listing, encode(key)
 
         def read() -> list[Change]:
-            listing.warn_of_second_store(self.newest())
-            stretches = _stretches(self.newest())
+            newest = self.newest()
+            listing.warn_of_second_store(newest)
+            stretches = _stretches(newest)
             found = listing.each([each.entry for each in stretches], lambda segment: _changes(segment, name))
             return [each for stretch, changes in zip(stretches, found, strict=True) for each in stretch.of(changes)]
 

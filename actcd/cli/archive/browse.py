@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from typing import TYPE_CHECKING
 
 from actcd.archive.moments import milliseconds, show_moment
@@ -19,6 +18,7 @@ from actcd.cli.archive.common import (
     opened,
     other_timelines,
     place,
+    print_note,
     reported,
     time_in,
 )
@@ -132,7 +132,7 @@ def _history(given: Invocation) -> None:
         archive = opened(url, given)
         changes = list(archive.history(key))
     if others := other_timelines(archive):
-        sys.stderr.write(f"note: {others}\n")
+        print_note(others)
     if given[_TEXT_OR_JSON] == "json":
         put_json([change_fields(change) for change in changes])
         return

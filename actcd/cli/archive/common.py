@@ -100,7 +100,7 @@ def moment(given: Invocation) -> datetime | int | None:
 def time_in(text: str) -> datetime:
     """Return the time in *text*, and print how it was read. Raises BadMoment."""
     time_ms = read_moment(text, datetime.now(UTC))
-    sys.stderr.write(f'note: "{" ".join(text.split())}" is {show_moment(time_ms)}\n')
+    print_note(f'"{" ".join(text.split())}" is {show_moment(time_ms)}')
     return date_of(time_ms)
 
 

@@ -20,6 +20,7 @@ from actcd.cli.archive.common import (
     filled_option,
     opened,
     place,
+    print_note,
     reported,
 )
 from actcd.cli.archive.points import chosen_point
@@ -94,7 +95,7 @@ def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
     if "," in given[INITIAL_CLUSTER]:
         # The revision alone would select later users and roles.
         same = f'--at "{show_moment(point.requested_ms)}"' if point.requested_ms else f"--revision {point.revision}"
-        sys.stderr.write(f"note: restore the other members with --timeline {point.timeline} {same}, too\n")
+        print_note(f"restore the other members with --timeline {point.timeline} {same}, too")
 
 
 def chosen_state(
@@ -125,7 +126,7 @@ def save_state(plan: Plan, path: Path, progress: Progress) -> int:
     """Write the snapshot *path*, and return its size in bytes."""
     size_bytes = write_snapshot(plan.state, path, progress)
     if count := len(plan.state.unknown_leases):
-        sys.stderr.write(f"note: the archive has no TTL for the leases of {count} keys: they get {UNKNOWN_TTL_S} s\n")
+        print_note(f"the archive has no TTL for the leases of {count} keys: they get {UNKNOWN_TTL_S} s")
     return size_bytes
 
 
