@@ -42,7 +42,7 @@ class Plan(NamedTuple):
     state: State
     size: Size
     warnings: tuple[str, ...]
-    """Descriptions of damaged segments that others could replace, and of what is less exact than usual."""
+    """Sentences for the operator, such as on damaged segments, or on users and leases of another revision."""
 
 
 class OldUsers(ArchiveError):

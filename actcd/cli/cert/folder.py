@@ -86,7 +86,7 @@ class Folder:
         A renewal keeps the key, so that only one file has to be replaced.
         """
         certificate, key = self._path / f"{stem}.pem", self._path / f"{stem}.key"
-        # A user's key goes only to the owner of the CA's key, who could issue one anyway.
+        # A user's key gets the owner of the CA's key. That owner can issue any certificate anyway.
         model = model_for(key.parent) if holder.hosts else self.own.key
         if not key.exists():
             _write(key, new_key(), _PRIVATE, model)

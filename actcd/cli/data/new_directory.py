@@ -54,7 +54,8 @@ class NewDirectory(NamedTuple):
         member, model = self.snap.parent, model_for(self.data_dir)
         with ExitStack() as undo_folders:
             self._make_folder(self.data_dir, model, undo_folders)
-            place = member if exists(member) else self.data_dir  # a kill must leave no new `member` without the work
+            # `member` is not created yet: after a kill, scripts would take an empty one for a finished restore.
+            place = member if exists(member) else self.data_dir
             with Unfinished(place, RESTORE_WORK, tidies=False) as work, ExitStack() as undo:
                 work.mkdir(DIRECTORY_MODE)
                 sync_path(place)

@@ -308,7 +308,7 @@ def test_a_certificate_for_another_address(pki: Pki, monkeypatch: pytest.MonkeyP
 @needs_linux
 @pytest.mark.parametrize(("name", "is_served"), [("a.example.org", True), ("b.example.org", False)])
 def test_the_own_machine_is_served_with_debians_hosts_file(pki, monkeypatch, name, is_served):
-    """Its name has the address 127.0.1.1, to which Linux connects from 127.0.0.1."""
+    """Debian maps the host name to 127.0.1.1, but connections to that address come from 127.0.0.1."""
     monkeypatch.setattr(door, "addresses_of", {"a.example.org": ["127.0.1.1"], "b.example.org": ["192.0.2.2"]}.get)
     context = pki.context(pki.authority.issue("peer", dns=(name,), addresses=()))
 
