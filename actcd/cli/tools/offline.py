@@ -188,7 +188,7 @@ def open_to_change(place: Place, wal_dir: str, *, ignores_log: bool = False) -> 
     Raises NotUsable, BootstrapError, StorageError, WalError or OSError, and then has changed nothing.
     """
     wal = Path(wal_dir or place.store.with_name("wal"))
-    has_log = not ignores_log and bool(wal_dir or files_in(wal, "*.wal"))
+    has_log = not ignores_log and (bool(wal_dir) or exists(wal))
     with store_errors(place.store), closing(open_leveldb(place.store, on_trial=True)) as backend:
         if _lacks_writes(backend, place.store.parent, wal if has_log else None):
             raise NotUsable(

@@ -422,7 +422,11 @@ def test_the_outdated_hash_of_a_snapshot_that_etcd_has_used_as_its_store_is_igno
     assert migrate(stopped, "actcd") == 0
 
 
-def test_a_store_is_defragmented_after_its_log_was_moved_out_of_its_folder(stopped, tmp_path):
-    for path in (stopped / "member" / "wal").iterdir():
-        path.rename(tmp_path / path.name)
-    assert programs.run(programs.TOOLS["defrag"], [f"--data-dir={stopped}"]) == 0
+def test_defrag_asks_for_a_log_that_was_moved_out_of_its_folder(stopped, tmp_path, capsys):
+    """The log may also be lost, and the store is then the only copy of the data."""
+    wal, defrag = stopped / "member" / "wal", programs.TOOLS["defrag"]
+    moved = wal.rename(tmp_path / "moved")
+    wal.mkdir()
+    assert programs.run(defrag, [f"--data-dir={stopped}"]) == EXIT_FAILED
+    assert "set --wal-dir" in capsys.readouterr().err
+    assert programs.run(defrag, [f"--data-dir={stopped}", f"--wal-dir={moved}"]) == 0
