@@ -17,6 +17,7 @@ COMMITS = {
     "0.4.0": "ebd0e6bb",
     "0.5.0": "838163ce",
     "0.6.0": "78ba11be",
+    "0.7.0": "95ef6866",
 }
 """The commit of each release, oldest first."""
 PREVIOUS_VERSION, PREVIOUS = list(COMMITS.items())[-1]
