@@ -32,7 +32,6 @@ from actcd.storage.leveldb_files import logs_in
 from actcd.storage.leveldb_opening import ReopeningWriter
 from actcd.storage.leveldb_scans import LAST_KEY, keys_between
 from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, SPARE_BYTES_MIN
-from actcd.storage.listing import TABLE_SUFFIX
 from actcd.storage.original_files import OriginalFiles
 from actcd.storage.pace import Pace
 from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, LATE_SHARE, choose, rewrite
@@ -157,16 +156,25 @@ class LevelDbBackend(ReopeningWriter):
             self._delete_rows(self._row_keys(_FIRST_KEY, LAYOUT))
             self._delete_rows(self._row_keys(after(LAYOUT), _LIVE_END_KEY))
             self._delete_rows(self._row_keys(_LIVE_END_KEY + b"\x00", LAST_KEY))
+            self._merge_range(_FIRST_KEY, BEHIND_LAST_KEY)  # otherwise the deleted rows would count against the quota
 
     def size_bytes(self) -> int:
-        """Return the total size of the files with data, without those that only our hard links keep."""
-        return self._files.size_bytes((TABLE_SUFFIX, ".log")) + self.log.size_bytes()
+        """See Backend."""
+        return self._rows_bytes() + self.log.size_bytes()
 
     def size_in_use_bytes(self) -> int:
-        """See Backend. Data that is not in tables yet counts completely."""
-        logs = self._files.size_bytes(".log")
-        tables: int = self._source.approximate_size(_FIRST_KEY, BEHIND_LAST_KEY)
-        return min(tables + logs + self.log.size_in_use_bytes(), self.size_bytes())
+        """See Backend. Deleted rows count until a merge drops them."""
+        return self._rows_bytes() + self.log.size_in_use_bytes()
+
+    def _rows_bytes(self) -> int:
+        """Return the size of LevelDB's logs and current tables.
+
+        Its folder also has replaced tables that iterators keep, and the output of a running merge.
+        """
+        with self._gate:
+            is_closed = self._source.closed  # after a stop has cancelled its reopening
+            tables_bytes: int = 0 if is_closed else self._source.approximate_size(_FIRST_KEY, BEHIND_LAST_KEY)
+        return tables_bytes + self._files.size_bytes(".log")
 
     def rewriting_bytes(self) -> int:
         """Return how much of the store LevelDB may rewrite at any time."""
@@ -186,16 +194,20 @@ class LevelDbBackend(ReopeningWriter):
         with self._gate:
             if start <= RECORDS < stop:  # first, because on a full disk this makes room for the rest
                 self._clean_all()
-            self._write_tables()
-            markers = list(compaction_markers(self._source.approximate_size, start, stop))
-            self._delete_rows(iter(markers))
-            for first, end in pairwise([start, *markers[_MARKERS_PER_MERGE::_MARKERS_PER_MERGE], stop]):
-                self.check_cancelled()
-                self._merge(first, end)
-                self._check_merges()
+            self._merge_range(start, stop)
             if is_whole:
                 self._outwait_snapshots()
             self._write_tables()
+
+    def _merge_range(self, start: bytes, stop: bytes) -> None:
+        """Rewrite all tables of a range without their deleted rows."""
+        self._write_tables()
+        markers = list(compaction_markers(self._source.approximate_size, start, stop))
+        self._delete_rows(iter(markers))
+        for first, end in pairwise([start, *markers[_MARKERS_PER_MERGE::_MARKERS_PER_MERGE], stop]):
+            self.check_cancelled()
+            self._merge(first, end)
+            self._check_merges()
 
     def _outwait_snapshots(self) -> None:
         """Wait briefly for the end of the open snapshots, which keep replaced files, and delete such record files."""

@@ -1,8 +1,7 @@
 """The files of LevelDB's directory, with few system calls.
 
-Each name that Python reads from a directory, and each size, releases the interpreter and takes it again. For a store of
-a thousand files, that delays the thread that serves clients. Therefore names are read again only after a change of the
-directory, and the sizes of complete files are kept.
+Each name that Python reads from a directory releases the interpreter and takes it again. For a store of a thousand
+files, that delays the thread that serves clients. Therefore names are read again only after a change of the directory.
 """
 
 from __future__ import annotations
@@ -12,16 +11,12 @@ import time
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
     from pathlib import Path
 
 TABLE_SUFFIX: Final = ".ldb"
 
 CLOCK_STEP_S: Final = 0.05
 """File systems store times in steps of some milliseconds. A directory can change again within a step."""
-
-COMPLETE_AFTER_S: Final = 10.0
-"""LevelDB writes a table of 2 MB within a second, and never changes it afterwards."""
 
 
 class _Names(NamedTuple):
@@ -33,8 +28,7 @@ class _Names(NamedTuple):
     """When the directory was first seen with this time."""
     is_final: bool = False
     """Whether a later change would have another time."""
-    names: Mapping[str, float] = {}
-    """The files, each with the time when it was first seen."""
+    names: frozenset[str] = frozenset()
 
 
 class Listing:
@@ -43,41 +37,21 @@ class Listing:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._last = _Names()
-        self._sizes: Mapping[str, int] = {}
-        """Sizes of complete files."""
 
-    def names(self) -> Mapping[str, float]:
-        """Return the names of all files, each with the time when it was first seen."""
+    def names(self) -> frozenset[str]:
+        """Return the names of all files."""
         last, now_s, changed_ns = self._last, time.monotonic(), self._directory.stat().st_mtime_ns
         is_same = changed_ns == last.changed_ns
         if is_same and last.is_final:
             return last.names
         since_s = last.since_s if is_same else now_s
-        names = {
-            entry.name: last.names.get(entry.name, now_s)
-            for entry in os.scandir(self._directory)
-            if entry.is_file(follow_symlinks=False)
-        }
+        names = frozenset(entry.name for entry in os.scandir(self._directory) if entry.is_file(follow_symlinks=False))
         self._last = _Names(changed_ns, since_s, now_s - since_s > CLOCK_STEP_S, names)
         return names
 
-    def size_bytes(self, suffix: str | tuple[str, ...] = "") -> int:
-        """Return the total size of the files whose names end with *suffix*, or with one of several."""
-        names, now_s, before = self.names(), time.monotonic(), self._sizes
-        complete: dict[str, int] = {}
-        total_bytes = 0
-        for name, since_s in names.items():
-            if not name.endswith(suffix):
-                continue
-            size_bytes = before.get(name)
-            if size_bytes is None:
-                size_bytes = _size_bytes(self._directory / name)
-                if name.endswith(TABLE_SUFFIX) and now_s - since_s >= COMPLETE_AFTER_S:
-                    complete[name] = size_bytes
-            total_bytes += size_bytes
-        if complete or len(before) > len(names):
-            self._sizes = {name: size for name, size in {**before, **complete}.items() if name in names}
-        return total_bytes
+    def size_bytes(self, suffix: str) -> int:
+        """Return the total size of the files whose names end with *suffix*."""
+        return sum(_size_bytes(self._directory / name) for name in self.names() if name.endswith(suffix))
 
 
 def _size_bytes(path: Path) -> int:

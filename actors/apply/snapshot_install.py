@@ -69,6 +69,7 @@ class SnapshotInstall:
         applier.store.frozen = None
         applier.restart()
         store = applier.store
+        applier.allocated_bytes = store.backend.size_bytes()  # the last measurement may be of the old store
         assert store.applied_index >= index, (store.applied_index, index)
         self.is_running = False
         subscribers.commit = max(subscribers.commit, Index(store.applied_index))

@@ -297,6 +297,15 @@ class Server:
                 return float(line.rpartition(" ")[2])
         raise AssertionError(f"{self.program.name} has no metric {name}")
 
+    def store_files_bytes(self) -> int:
+        """The size of the store's files. Unlike the size in Status, it includes those that only old views keep."""
+        size_bytes = 0
+        for pattern in ("snap/db", "db/*.ldb", "db/*.log", "db/records/*"):
+            for path in (self.data_dir / "member").glob(pattern):
+                with suppress(FileNotFoundError):
+                    size_bytes += path.stat().st_size
+        return size_bytes
+
     def memory_bytes(self, kind: str = "VmRSS") -> int:
         """Memory of the process in bytes, from /proc.
 

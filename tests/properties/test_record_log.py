@@ -248,7 +248,7 @@ def test_files_hold_at_most_twice_the_live_bytes_for_any_sizes_and_lifetimes(see
     store.close()
 
 
-def test_files_that_only_a_view_keeps_count_in_the_size(tmp_path):
+def test_files_that_only_a_view_keeps_do_not_count_and_end_with_it(tmp_path):
     pair = Pair(tmp_path / "db", Random(1))
     for _ in range(20):
         pair.changes = [(b"key", b"v" * 1000)]
@@ -259,10 +259,11 @@ def test_files_that_only_a_view_keeps_count_in_the_size(tmp_path):
     pair.disk.compaction_step(100)
     pair.disk.flush()
     pair.backend.compact()
-    assert log.size_in_use_bytes() * 10 < log.size_bytes()
+    assert log.size_bytes() == log.size_in_use_bytes()
+    assert files_bytes(tmp_path / "db") > 10 * log.size_bytes()
     del view
     pair.backend.collect_garbage()
-    assert log.size_bytes() == log.size_in_use_bytes()
+    assert files_bytes(tmp_path / "db") < 2 * log.size_bytes()
     pair.backend.close()
 
 

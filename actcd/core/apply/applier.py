@@ -249,7 +249,8 @@ class Applier:
     def sizes(self) -> tuple[int, int]:
         """Return the size of the store's files and the part of it that is in use, in bytes."""
         backend = self.store.backend
-        return backend.size_bytes(), backend.size_in_use_bytes()
+        size_bytes = backend.size_bytes()
+        return size_bytes, min(backend.size_in_use_bytes(), size_bytes)  # other threads write meanwhile
 
     def raft_snapshot(self) -> Snapshot:
         """Return the raft snapshot of the applied state."""

@@ -165,7 +165,7 @@ class Backend(Reader, Protocol):
         """Make all earlier writes durable without blocking new ones. Thread-safe."""
 
     def size_bytes(self) -> int:
-        """Return the size of the map on disk."""
+        """Return the size of the current map on disk, without files that only snapshots or a running rewrite use."""
 
     def size_in_use_bytes(self) -> int:
         """Return an estimate of the size without garbage, which is at most size_bytes()."""

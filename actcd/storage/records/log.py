@@ -96,8 +96,8 @@ class RecordLog:
         self._active: SegmentPlan | None = None
         self._planning = Condition()
         """Guards _number, _active and each plan's unwritten_count. It is never held during I/O."""
-        self._retired: dict[int, tuple[Path, int]] = {}
-        """Path and size of the files that have left the log, by number."""
+        self._retired: dict[int, Path] = {}
+        """The paths of the files that have left the log, by number."""
         self._obsolete: list[int] = []
         """The numbers of the files that have left the log and have no readers any more."""
 
@@ -193,20 +193,19 @@ class RecordLog:
     def retire(self, segments: Sequence[RecordSegment]) -> None:
         """Allow the deletion of files that have durably left the manifest."""
         for segment in segments:
-            self._retired[segment.number] = segment.path, segment.size_bytes
+            self._retired[segment.number] = segment.path
             segment.obsolete = self._obsolete
 
     def delete_obsolete(self) -> None:
         """Delete the retired files whose readers have ended. Slow; one thread at a time."""
         while self._obsolete:
-            path, _ = self._retired.pop(self._obsolete.pop())
+            path = self._retired.pop(self._obsolete.pop())
             path.with_suffix(INDEX_SUFFIX).unlink(missing_ok=True)
             delete_in_pieces(path, missing_ok=True)
 
     def size_bytes(self) -> int:
-        """Return the size of all files, including those that only old readers use."""
-        retired_bytes = sum([size_bytes for _, size_bytes in self._retired.copy().values()])
-        return retired_bytes + sum([segment.size_bytes for segment in self.segments])
+        """Return the size of the current files, without those that only old readers use."""
+        return sum([segment.size_bytes for segment in self.segments])
 
     def size_in_use_bytes(self) -> int:
         """Return the size of the records that are not removed."""

@@ -32,7 +32,7 @@ def fill(client: AuthClient) -> None:
 
 
 def make_room(*members: AuthClient) -> int:
-    """Compact, defragment, disarm and write without pauses. Returns the largest size that Status reports.
+    """Compact, defragment, disarm and write without pauses. Returns the largest size, in Status or on disk.
 
     Every member is defragmented before the alarms are cleared, because one that is still full raises its alarm again
     with the next write.
@@ -47,7 +47,8 @@ def make_room(*members: AuthClient) -> int:
         client.call(*maintenance, "Alarm", disarm)
     client.call("root", "kv", "Put", pb.PutRequest(key=b"after", value=b"v"))
     assert not client.call(*maintenance, "Alarm", pb.AlarmRequest()).alarms
-    return max(int(member.call(*maintenance, "Status", pb.StatusRequest()).dbSize) for member in members)
+    reported = [member.call(*maintenance, "Status", pb.StatusRequest()).dbSize for member in members]
+    return max(*reported, *(member.server.store_files_bytes() for member in members))
 
 
 def watch(client: AuthClient, **fields: Any) -> Iterator[Any]:

@@ -109,6 +109,7 @@ def test_a_defragmentation_frees_the_space_although_listeners_keep_pinned_views(
     with connect(server.endpoint) as stubs:
         stubs.maintenance.Defragment(rpc_pb2.DefragmentRequest(), timeout=CALL_TIMEOUT_S)
         assert stubs.maintenance.Status(rpc_pb2.StatusRequest(), timeout=CALL_TIMEOUT_S).dbSize < 500_000
+    assert server.store_files_bytes() < 500_000
 
 
 def test_a_node_for_tests_refuses_threads_because_its_faults_need_one_loop():

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from actcd.storage import listing as module
-from actcd.storage.listing import CLOCK_STEP_S, COMPLETE_AFTER_S, Listing
+from actcd.storage.listing import CLOCK_STEP_S, Listing
 
 
 class Clock:
@@ -57,30 +57,12 @@ def test_two_changes_within_a_step_of_the_clock_are_both_seen(tmp_path, clock):
     assert set(files.names()) == {"1.ldb", "2.ldb"}
 
 
-def test_sizes_of_growing_files_are_current(tmp_path, clock, readings):
-    """Logs always grow. A table grows only until it is complete."""
-    log, table = tmp_path / "3.log", tmp_path / "2.ldb"
-    log.write_bytes(b"1")
-    table.write_bytes(b"12")
-    files = Listing(tmp_path)
-    assert files.size_bytes() == 3
-    table.write_bytes(b"1234")
-    assert files.size_bytes() == 5
-    clock.now_s += COMPLETE_AFTER_S
-    assert files.size_bytes() == 5
-    readings.clear()
-    log.write_bytes(b"123")
-    assert files.size_bytes() == 7
-    assert files.size_bytes(".log") == 3
-    assert ("stat", table) not in readings
-
-
-def test_deleted_files_do_not_count(tmp_path, clock):
-    for name in ("1.ldb", "2.ldb"):
+def test_sizes_are_current(tmp_path):
+    for name in ("1.log", "2.log", "3.ldb"):
         (tmp_path / name).write_bytes(b"123")
     files = Listing(tmp_path)
-    files.names()
-    clock.now_s += COMPLETE_AFTER_S
-    assert files.size_bytes() == 6
-    (tmp_path / "1.ldb").unlink()
-    assert files.size_bytes() == 3
+    assert files.size_bytes(".log") == 6
+    (tmp_path / "2.log").write_bytes(b"1234")
+    assert files.size_bytes(".log") == 7
+    (tmp_path / "1.log").unlink()
+    assert files.size_bytes(".log") == 4
