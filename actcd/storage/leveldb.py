@@ -34,7 +34,7 @@ from actcd.storage.leveldb_scans import LAST_KEY, keys_between
 from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, SPARE_BYTES_MIN
 from actcd.storage.original_files import OriginalFiles
 from actcd.storage.pace import Pace
-from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, LATE_SHARE, choose, rewrite
+from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, LATE_SHARE, choose, rewrite, tolerated_garbage_share
 from actcd.storage.records.log import RecordLog
 from actcd.storage.records.manifest import (
     GARBAGE,
@@ -236,9 +236,10 @@ class LevelDbBackend(ReopeningWriter):
     def _clean(self, garbage_share: float, dying: Collection[int] = ()) -> bool:
         """Rewrite some record files without their deleted records. Return False if there was nothing to do."""
         with self._cleaning:
+            free_bytes = DISK.free_bytes(self._directory)
             with self._writing:
                 listed = list(takewhile(lambda segment: segment not in self._unlisted, self.log.segments))
-                run = choose(listed, garbage_share, dying)
+                run = choose(listed, garbage_share, free_bytes, dying)
             cleaned = bool(run) and self._rewrite(run)
             del listed[:], run[:]  # files are deleted only after their last reference
             self.log.delete_obsolete()
@@ -283,7 +284,7 @@ class LevelDbBackend(ReopeningWriter):
         self._folder.expect_in_place()
         self._hard_links.update()
 
-    def collect_garbage(self) -> None:
+    def collect_garbage(self, fullness: float = 0.0) -> None:
         """Clean a part of the record log, drop deleted history rows, and keep LevelDB's own files short."""
         if self.has_failed or self.wants_renewal:  # reopen() would have to wait
             return
@@ -292,7 +293,7 @@ class LevelDbBackend(ReopeningWriter):
             dying, self._dying = self._dying, set()
             unmerged_count = self._unmerged_count
         with self._gate:
-            self._clean(GARBAGE_SHARE_MIN, dying)
+            self._clean(tolerated_garbage_share(fullness), dying)
             history_bytes = self._source.approximate_size(HISTORY, after(HISTORY))
             is_due = unmerged_count >= max(_UNMERGED_MIN, history_bytes // _MERGED_BYTES_PER_ROW)
             if is_due and self._has_room(history_bytes + self._files.size_bytes(".log")):

@@ -108,8 +108,8 @@ class StoreMaintenance:
         # Collecting garbage may take seconds. It has another worker, so that the janitor goes on linking new files.
         if not self._collecting:
             self._collecting = True
-            collect = partial(finds_space, self._applier.store.backend.collect_garbage)
-            self._replies.run_in_worker(self._defragmenter, collect, self._end_collection)
+            collect = partial(self._applier.store.backend.collect_garbage, self._applier.fullness)
+            self._replies.run_in_worker(self._defragmenter, partial(finds_space, collect), self._end_collection)
 
     def _end_collection(self, _: bool) -> None:
         self._collecting = False

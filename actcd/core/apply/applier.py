@@ -204,6 +204,12 @@ class Applier:
         self._allocated_bytes = size_bytes
         self._fits_bytes = surely_fits_bytes(self._quota.room_bytes(size_bytes))
 
+    @property
+    def fullness(self) -> float:
+        """The used part of the quota; 0 without one."""
+        limit_bytes = self._quota.limit_bytes
+        return 0.0 if limit_bytes is None else self._allocated_bytes / limit_bytes
+
     def take_effects(self) -> Effects:
         """Return the effects since the last call."""
         effects, self._effects = self._effects, Effects()

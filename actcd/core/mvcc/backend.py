@@ -182,8 +182,11 @@ class Backend(Reader, Protocol):
     def purge_obsolete_files(self) -> None:
         """Free the space of obsolete files. Call it at short intervals, on a single thread."""
 
-    def collect_garbage(self) -> None:
-        """Free some space of deleted keys, where that is worth the work. Slow. Call it regularly, on one thread."""
+    def collect_garbage(self, fullness: float = 0.0) -> None:
+        """Free some space of deleted keys, where that is worth the work. Slow. Call it regularly, on one thread.
+
+        *fullness* is the used part of the quota. Near 1, smaller gains are worth the work.
+        """
 
     def close(self) -> None:
         """Cancel the jobs of other threads, wait for them, and close all files. No reader may be used afterwards."""
@@ -387,7 +390,7 @@ class MemoryBackend(MemoryReader, Backend):
         pass
 
     @override
-    def collect_garbage(self) -> None:
+    def collect_garbage(self, fullness: float = 0.0) -> None:
         pass
 
     @override

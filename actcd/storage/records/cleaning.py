@@ -20,13 +20,17 @@ if TYPE_CHECKING:
 GARBAGE_SHARE_MIN: Final = 0.5
 """A file is rewritten when at least this fraction of its bytes is removed. So the files have at most twice the live
 bytes, and each byte is copied once at most, on average."""
+FULL_GARBAGE_SHARE_MIN: Final = 0.1
+"""The same fraction in a store at its quota. A rewrite then copies up to nine bytes to free one."""
 DYING_GARBAGE_SHARE_MIN: Final = 0.9
 """The fraction of removed bytes at which a file is rewritten while a compaction is still removing its records. It is
 higher, because the copied records may be removed next."""
-SMALL_SIZE_BYTES: Final = 1 << 20
+SMALL_SIZE_BYTES: Final = 4 << 20
 """Files with less live data than this are merged with a neighbour that is rewritten, because few of many revisions
-remain permanently."""
-SMALL_FILES_MAX: Final = 64
+remain permanently. Under churn, this copies at most an eighth of a file for each new one."""
+_FREE_PER_SMALL_BYTE: Final = 64
+"""On a nearly full disk, only much smaller files than its free space are merged, so that a rewrite still fits."""
+SMALL_FILES_MAX: Final = 16
 """This many small neighbours are merged even if no other file has to be rewritten."""
 PIECE_SIZE_BYTES: Final = 1 << 20
 """Number of bytes synced at a time. The raft log's syncs wait for such a sync, so it must be short."""
@@ -36,18 +40,29 @@ time, each rewrite could leave more garbage to the next."""
 _POSITIONS_BETWEEN_RESTS: Final = 512
 
 
-def choose(segments: Sequence[RecordSegment], garbage_share: float, dying: Collection[int] = ()) -> list[RecordSegment]:
+def tolerated_garbage_share(fullness: float) -> float:
+    """Return the fraction of removed bytes at which a file is rewritten, in a store that uses this part of its quota.
+
+    It is twice the unused part, within the two limits, so that removed records do not fill the rest of the quota.
+    """
+    return min(max(2 * (1 - fullness), FULL_GARBAGE_SHARE_MIN), GARBAGE_SHARE_MIN)
+
+
+def choose(
+    segments: Sequence[RecordSegment], garbage_share: float, free_bytes: int, dying: Collection[int] = ()
+) -> list[RecordSegment]:
     """Return neighbouring files that should be rewritten as one of limited size; empty if there are none.
 
-    *dying* has the numbers of the files that have just lost records.
+    The disk has *free_bytes*. *dying* has the numbers of the files that have just lost records.
     """
+    small_bytes = min(SMALL_SIZE_BYTES, free_bytes // _FREE_PER_SMALL_BYTE)
     run: list[RecordSegment] = []
     worthwhile = False
     live_bytes = 0
     for segment in segments:
         share = DYING_GARBAGE_SHARE_MIN if segment.number in dying else garbage_share
         is_garbage = segment.dead.records_count > 0 and segment.live_bytes <= (1 - share) * segment.size_bytes
-        is_wanted = segment.is_complete and (is_garbage or segment.live_bytes < SMALL_SIZE_BYTES)
+        is_wanted = segment.is_complete and (is_garbage or segment.live_bytes < small_bytes)
         if run and not (
             is_wanted
             and live_bytes + segment.live_bytes <= SEGMENT_SIZE_BYTES

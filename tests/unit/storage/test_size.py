@@ -9,6 +9,7 @@ from actcd.core.mvcc.store import Store
 from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.received_snapshot import replace_store
+from actcd.storage.records import cleaning, log
 
 KEYS = [Random(number).randbytes(100) for number in range(2000)]
 SHAPES = pytest.mark.parametrize("value", [b"", bytes(1000)], ids=["half in tables", "mostly records"])
@@ -61,3 +62,37 @@ def test_an_installed_snapshot_has_the_size_of_its_source(store, value, tmp_path
     replace_store(tmp_path / "snapshot", store.backend, b"{}")
     assert store.backend.size_bytes() == pytest.approx(before_bytes, rel=0.05)
     assert len(list(view.revisions())) == len(KEYS)
+
+
+@pytest.fixture
+def small_files(monkeypatch):
+    """All sizes of record files are divided by 256."""
+    monkeypatch.setattr(log, "SEGMENT_SIZE_BYTES", log.SEGMENT_SIZE_BYTES // 256)
+    monkeypatch.setattr(cleaning, "SEGMENT_SIZE_BYTES", log.SEGMENT_SIZE_BYTES)
+    monkeypatch.setattr(cleaning, "SMALL_SIZE_BYTES", cleaning.SMALL_SIZE_BYTES // 256)
+
+
+@pytest.mark.usefixtures("small_files")
+def test_scattered_overwrites_do_not_fill_the_rest_of_the_quota(store):
+    """No file loses half of its records before the quota would be reached."""
+    keys, value, chance = KEYS[:300], bytes(5000), Random(1)
+    put(store, keys, value)
+    backend = store.backend
+    quota_bytes = backend.size_bytes() / 0.8
+    for _ in range(30):
+        put(store, chance.sample(keys, 6), value)
+        assert backend.size_bytes() < quota_bytes
+        compact(store)
+        for _ in backend.log.segments:
+            backend.collect_garbage(backend.size_bytes() / quota_bytes)
+
+
+@pytest.mark.usefixtures("small_files")
+def test_a_slowly_grown_store_has_few_files(store):
+    """Of each file, a thirtieth remains."""
+    value = bytes(log.SEGMENT_SIZE_BYTES // 30)
+    for key in KEYS[:24]:
+        put(store, [key, *[b"churn"] * 29], value)
+        compact(store)
+        store.backend.collect_garbage()
+    assert len(store.backend.log.segments) <= 8
