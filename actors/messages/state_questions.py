@@ -69,10 +69,14 @@ class PinnedView(NamedTuple):
 
 
 class ScannableView(NamedTuple):
-    """A pinned view for a scan of all rows; None while that would have to pass the rows of a large deletion."""
+    """A pinned view for a scan of all rows, with a lookup for each record.
+
+    None while the scan would have to pass the rows of a large deletion, or the key index is incomplete.
+    """
 
     def answer(self, applier: Applier) -> View | None:
-        return None if applier.store.has_many_deleted_rows else applier.store.view().pin()
+        store = applier.store
+        return None if store.has_many_deleted_rows or store.key_index.live_keys is None else store.view().pin()
 
 
 class RaftSnapshot(NamedTuple):

@@ -90,6 +90,7 @@ class Member1:
             self.dispatcher.run()
 
     def pass_time(self, by_s: float) -> None:
+        self.applier.store.build_key_index_step(1000)  # as ApplyActor does in the background
         self.dispatcher.clock.now_s += by_s
         self.tell(Tick(self.dispatcher.clock.now_s))
 

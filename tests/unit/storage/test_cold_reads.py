@@ -1,15 +1,19 @@
 """Reads of records that are not in the page cache."""
 
 from contextlib import closing
+from random import Random
 
 import pytest
 
 from actcd.core.apply.range import range_pieces
+from actcd.core.mvcc.key_encoding import CURRENT
+from actcd.core.mvcc.record import POINTER_SIZE_BYTES
 from actcd.core.mvcc.store import Store
-from actcd.core.steps import Meter
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
+from actcd.core.steps import Meter, finish
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.records import reader
+from actcd.storage.records import reader, segment
 
 
 @pytest.mark.parametrize("keys_only", [False, True])
@@ -36,3 +40,38 @@ def test_a_list_pauses_after_each_slow_record(tmp_path, monkeypatch, keys_only, 
         put(unwritten, 2)
         assert len(list(read())) >= 99 - len(unwritten)
     assert [int(kv.key) for kv in responses[0].kvs] == list(range(100))
+
+
+@pytest.fixture
+def shuffled(tmp_path):
+    """A store whose keys are in another order than their records, which take several reads."""
+    with closing(Store.open(open_leveldb(tmp_path, durable=False))) as store:
+        for number in Random(1).sample(range(200), 200):
+            transaction = store.transaction()
+            transaction.put(b"%03d" % number, bytes(5000))
+            transaction.end()
+        store.advance(1, 1)
+        store.flush()
+        yield store
+
+
+def test_the_own_check_returns_to_no_earlier_part_of_a_file(shuffled, monkeypatch):
+    offsets, are_intact = [], segment.are_intact
+    content = shuffled.backend.log.segments[0].path.read_bytes()
+
+    def note_offset(frames):
+        offsets.append(content.index(frames[:30]))
+        return are_intact(frames)
+
+    monkeypatch.setattr(segment, "are_intact", note_offset)
+    assert finish(check_integrity_steps(shuffled.view().pin())) == ""
+    assert len(offsets) > 200
+    assert offsets == sorted(offsets)
+
+
+@pytest.mark.parametrize("kept_bytes", [0, POINTER_SIZE_BYTES], ids=["rows", "hints"])
+def test_the_own_check_finds_exchanged_rows_although_all_sums_agree(shuffled, kept_bytes):
+    backend, first, second = shuffled.backend, CURRENT + b"001", CURRENT + b"002"
+    one, other = backend.get(first), backend.get(second)
+    backend.write([(first, one[:kept_bytes] + other[kept_bytes:]), (second, other[:kept_bytes] + one[kept_bytes:])])
+    assert "does not serve the put" in finish(check_integrity_steps(Store.open(backend).view().pin()))

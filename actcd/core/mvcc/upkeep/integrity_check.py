@@ -3,7 +3,8 @@
 HashKV, with which members are compared, covers only the records. But reads are served from derived data: histories,
 live rows, attachments to leases, and the key index in memory. So two members with equal hashes have the same data only
 if each of them also passes this check. It compares keys, revisions and leases, but not values, which would need a
-lookup each. It reads the whole pinned view, in steps.
+lookup each. It reads the whole pinned view, in steps, and the records only in the order of their files: the page cache
+may not hold them all.
 """
 
 from __future__ import annotations
@@ -11,7 +12,6 @@ from __future__ import annotations
 from itertools import groupby
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.core import steps
 from actcd.core.mvcc.key_encoding import (
     ATTACHED,
     CURRENT,
@@ -26,7 +26,7 @@ from actcd.core.mvcc.key_encoding import (
     record_start,
     unescape,
 )
-from actcd.core.mvcc.record import key_of, mod_revision_of, revision_of_row, succession
+from actcd.core.mvcc.record import POINTER_TAG, key_of, mod_revision_of, revision_of_row, succession
 from actcd.core.steps import Meter, next_keys, next_pairs
 
 if TYPE_CHECKING:
@@ -38,14 +38,15 @@ if TYPE_CHECKING:
     from actcd.core.steps import Steps
 
 _WRONG_INDEX = "its index of keys differs from its files"
+_UNSERVED = "it does not serve all of its records"
 _ROWS_PER_KEY = 4
 """Checking a key takes about as long as reading this many rows."""
 
 
 def check_integrity_steps(view: View) -> Steps[str]:
     """Return the first inconsistency in the derived data of *view*, or "". The text contains no keys."""
-    fault = yield from _check_rows(view)
-    return fault or (yield from _check_index(view.reader))
+    fault = yield from _check_index(view.reader)  # first, because the other check looks up rows in it
+    return fault or (yield from _RowsCheck(view.reader).run())
 
 
 def _check_index(reader: LayeredReader) -> Steps[str]:
@@ -65,54 +66,105 @@ def _check_index(reader: LayeredReader) -> Steps[str]:
     return "" if count == len(keys) else _WRONG_INDEX
 
 
-def _check_rows(view: View) -> Steps[str]:
-    meter = Meter()
-    reader = view.reader
-    # Records and histories are in different orders, so their sums are compared instead of the items.
-    difference = 0
-    for parts in reader.record_parts(record_start(0), after(RECORDS), []):  # unlike keys, also pauses at removed ones
-        for begin in range(0, len(parts), 2 * steps.ROWS_PER_STEP):
-            keys = parts[begin : begin + 2 * steps.ROWS_PER_STEP : 2]
-            difference += sum([weight(*record_revision(RECORDS + at)) for at in keys])
-            yield
-        yield
-    leased_count = 0
-    for found in iter_keys(reader):
-        if meter.ends_step():
-            yield
-        if isinstance(found, int):
-            meter.spend(1, found)
-            continue
+class _RowsCheck:
+    """Compares the derived rows with the records. They are in different orders, so sums are compared, not items.
+
+    Each method returns the first inconsistency, or "".
+    """
+
+    def __init__(self, reader: LayeredReader) -> None:
+        self._reader = reader
+        self._meter = Meter()
+        self._difference = 0
+        """The weight of the records, minus that of the changes in live rows and histories."""
+        self._unchecked_count = 0
+        """The number of live rows, minus that of those which were compared with their records."""
+        self._leased_count = 0
+
+    def run(self) -> Steps[str]:
+        for part in (self._check_records, self._check_keys, self._check_remaining_rows, self._check_sums):
+            if fault := (yield from part()):
+                return fault
+        return ""
+
+    def _check_records(self) -> Steps[str]:
+        for parts in self._reader.record_parts(record_start(0), after(RECORDS), []):
+            for revision, kv in zip(parts[::2], parts[1::2], strict=True):
+                if fault := self._check_record(RECORDS + revision, key_of(kv)):
+                    return fault
+                self._meter.spend(_ROWS_PER_KEY)
+                if self._meter.ends_step():
+                    yield
+            yield  # also if all of these records are removed
+        return ""
+
+    def _check_record(self, at: bytes, key: bytes) -> str:
+        """Also check the live row that points to this record, which is in the page cache now."""
+        main, sub, tombstone = record_revision(at)
+        self._difference += weight(main, sub, tombstone)
+        row = None if tombstone else self._reader.live_row(key)
+        if row is None or not row.startswith(POINTER_TAG + at):
+            return ""
+        return self._check_live_row(key, row, main)
+
+    def _check_keys(self) -> Steps[str]:
+        for found in iter_keys(self._reader):
+            if self._meter.ends_step():
+                yield
+            if isinstance(found, int):
+                self._meter.spend(1, found)
+            elif fault := self._check_key(found):
+                return fault
+        return ""
+
+    def _check_key(self, found: KeyRows) -> str:
         key, row, newest, history_weight = found
-        meter.spend(_ROWS_PER_KEY, len(key) if row is None else reader.records_bytes([row]))
-        difference -= history_weight
+        self._meter.spend(_ROWS_PER_KEY, len(key) + len(row or b""))
+        self._difference -= history_weight
         if row is None:
-            if not newest[2]:
-                return "it does not serve all of its records"
-            continue
+            return "" if newest[2] else _UNSERVED
+        self._unchecked_count += 1
         main, sub = revision_of_row(row)
-        if sub < 0:  # from the first layout, which has it in the history
+        contains_record = sub < 0  # in the first layout, which has the sub revision in the history
+        if contains_record:
             sub = newest[1]
         if newest[2] and (main, sub) <= newest[:2]:
             return "it serves a key without a record"
         if (main, sub) < newest[:2]:
             return f"it does not serve the put at revision {newest[0]}"
         if newest[:2] != (main, sub):
-            difference -= weight(main, sub, tombstone=False)
-        lease = _lease_at(reader, key, row, main)
+            self._difference -= weight(main, sub, tombstone=False)
+        return self._check_live_row(key, row, main) if contains_record else ""
+
+    def _check_remaining_rows(self) -> Steps[str]:
+        """Find a live row that points to no record of its key. Only this reads records in the order of the keys."""
+        if not self._unchecked_count:
+            return ""
+        for at, row in self._reader.scan(CURRENT, after(CURRENT)):
+            if fault := self._check_live_row(at[1:], row, revision_of_row(row)[0]):
+                return fault
+            yield
+        return _UNSERVED
+
+    def _check_live_row(self, key: bytes, row: bytes, main: int) -> str:
+        self._unchecked_count -= 1
+        lease = _lease_at(self._reader, key, row, main)
         if lease is None:
             return f"it does not serve the put at revision {main}"
         if lease:
-            leased_count += 1
-            if reader.get(attached_key(lease, key)) is None:
+            self._leased_count += 1
+            if self._reader.get(attached_key(lease, key)) is None:
                 return f"lease {lease:x} lacks a key"
-    if difference:
-        return "it does not serve all of its records"
-    attached = reader.scan_keys(ATTACHED, after(ATTACHED))
-    while some := next_keys(attached):
-        leased_count -= len(some)
-        yield
-    return "a lease has a key that is not attached to it" if leased_count else ""
+        return ""
+
+    def _check_sums(self) -> Steps[str]:
+        if self._difference:
+            return _UNSERVED
+        attached = self._reader.scan_keys(ATTACHED, after(ATTACHED))
+        while some := next_keys(attached):
+            self._leased_count -= len(some)
+            yield
+        return "a lease has a key that is not attached to it" if self._leased_count else ""
 
 
 _Change = tuple[int, int, bool]
