@@ -38,6 +38,7 @@ from actcd.cli.tools.restoring import (
     restore_options,
 )
 from actcd.core.sizes import human_size
+from actcd.daemon.process.rlimit import raise_limit_fully
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem
 from actcd.files.replace import put_in_place, rename_to_new
@@ -89,6 +90,7 @@ def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
         save_state(plans[0], folder / "snapshot", progress)
         return folder / "snapshot"
 
+    raise_limit_fully()
     restored = restore(options, PosixFileSystem(), progress, make_snapshot)
     point = plans[0].point
     put_restored(described(point), options, restored)

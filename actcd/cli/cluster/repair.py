@@ -44,6 +44,7 @@ from actcd.core.seats.recovery import (
     restore_waits_for,
 )
 from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.process.rlimit import raise_limit_fully
 from actcd.daemon.seats.folder import Ids, SeatFolder
 from actcd.daemon.seats.new_ids import draw_ids, random_id
 from actcd.files.filesystem import PosixFileSystem
@@ -189,6 +190,7 @@ def _build(config: Config, new: SeatFolder, backup: Backup, bump: int, seen_revi
         revision_bump=bump,
         seen_revision=seen_revision,
     )
+    raise_limit_fully()
     with Progress() as progress:
         return restore(options, PosixFileSystem(), progress)
 

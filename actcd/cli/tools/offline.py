@@ -22,6 +22,7 @@ from actcd.core.mvcc.key_encoding import APPLIED_INDEX
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
 from actcd.daemon.bootstrap.continuity import advising_rescue, check_continuity
+from actcd.daemon.process.rlimit import raise_limit_fully
 from actcd.files.errors import naming
 from actcd.files.filesystem import DISK, exists, files_in
 from actcd.files.streams import copy_file
@@ -110,6 +111,7 @@ def lock_store(place: Place, timeout_s: float, *, change: bool = False) -> Itera
     Waits up to *timeout_s* (0: without limit) for the current owner, and then raises NotUsable.  Creates no file unless
     *change* is set.  In that case, the files that root has created get the member's owner at the end.
     """
+    raise_limit_fully()  # each record file of a store takes up to two descriptors
     path = place.store
     if place.kind is Kind.LEVELDB:
         path = (place.data_dir or place.store) / ("member/lock" if place.data_dir else "LOCK")

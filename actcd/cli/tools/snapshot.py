@@ -31,6 +31,7 @@ from actcd.cli.tools.offline import LOCK_TIMEOUT, UNUSED_FORMAT, NotUsable
 from actcd.cli.tools.output import Progress, put_line, table
 from actcd.cli.tools.restoring import BUMP_FLAGS, MEMBER_FLAGS, put_restored, restore_options
 from actcd.core.sizes import human_size
+from actcd.daemon.process.rlimit import raise_limit_fully
 from actcd.files.filesystem import PosixFileSystem, files_in
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.status import read_status
@@ -139,6 +140,7 @@ def _status(given: Invocation) -> None:
 
 def _restore(given: Invocation) -> None:
     options = restore_options(given, Path(located(given.words[0])), skip_hash_check=given[_SKIP_HASH])
+    raise_limit_fully()
     with Progress() as progress:
         restored = restore(options, PosixFileSystem(), progress)
     put_restored(given.words[0], options, restored)

@@ -24,10 +24,18 @@ UNLIMITED_FILES = 10_240
 """The limit to use if there is no hard one, as on macOS.  Its kernel has a limit of its own, which is at least this."""
 
 
-def raise_limit(logger: structlog.stdlib.BoundLogger) -> None:
-    """Raise the limit of open files as far as the system permits, as Go programs do when they start."""
+def raise_limit_fully() -> None:
+    """Raise the limit of open files as far as the system permits, as Go programs do when they start.
+
+    Commands call this only if they open a store, because programs that the others run would inherit the limit.
+    """
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     raise_limit_to(UNLIMITED_FILES if hard == resource.RLIM_INFINITY else hard)
+
+
+def raise_limit(logger: structlog.stdlib.BoundLogger) -> None:
+    """Raise the limit of a server, and warn if it stays low."""
+    raise_limit_fully()
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     if limit != resource.RLIM_INFINITY and limit <= 2 * RESERVED_MIN:
         logger.warning("the limit of open files is low, so few clients can connect", limit=limit)
