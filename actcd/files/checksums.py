@@ -11,6 +11,7 @@ import os
 import tempfile
 from array import array
 from pathlib import Path
+from struct import Struct
 from typing import TYPE_CHECKING, Any, Final
 
 import google_crc32c
@@ -21,6 +22,9 @@ if TYPE_CHECKING:
     from actcd.files.filesystem import File
 
 BLOCK_BYTES: Final = 16 << 10
+_TABLE_END: Final = Struct("<8sQI")
+"""The end of a table of checksums: a mark, the size of the data before the table, and the CRC-32C of the sums."""
+_TABLE_MARK: Final = b"actcdsum"
 
 
 def changed_on_disk(path: str | Path) -> OSError:
@@ -45,6 +49,27 @@ class Checksums:
             self._sums[-1] = google_crc32c.extend(self._sums[-1], data[:first_end])
         self._sums += _sums_of(data[first_end:])
         self.size_bytes += len(data)
+
+    def table(self, alignment_bytes: int) -> bytes:
+        """Return the checksums, to be appended to the file. Their size is a multiple of *alignment_bytes*."""
+        sums = self._sums.tobytes()
+        padding = bytes(-(len(sums) + _TABLE_END.size) % alignment_bytes)
+        return sums + padding + _TABLE_END.pack(_TABLE_MARK, self.size_bytes, google_crc32c.value(sums))
+
+    def load_table(self, end: int) -> bool:
+        """Take the checksums from the table that ends at the offset *end*. Return False if there is no intact one."""
+        if end < _TABLE_END.size:
+            return False
+        mark, size_bytes, crc = _TABLE_END.unpack(self._file.read_at(end - _TABLE_END.size, _TABLE_END.size))
+        sums_bytes = -(-size_bytes // BLOCK_BYTES) * self._sums.itemsize
+        if mark != _TABLE_MARK or size_bytes + sums_bytes > end:
+            return False
+        sums = self._file.read_at(size_bytes, sums_bytes)
+        if google_crc32c.value(sums) != crc:
+            return False
+        self._sums = array("I", sums)
+        self.size_bytes = size_bytes
+        return True
 
     def read_at(self, offset: int, size: int) -> bytes:
         """Return *size* of the recorded bytes, or fewer at their end. Raises OSError."""

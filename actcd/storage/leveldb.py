@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections import deque
 from contextlib import suppress
-from itertools import islice, pairwise, takewhile
+from itertools import chain, islice, pairwise, takewhile
 from threading import Lock
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Final
@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.core.mvcc.key_encoding import CURRENT, DEAD, HISTORY, LAYOUT, RECORDS, after, record_start
 from actcd.core.mvcc.record import POINTER_TAG
 from actcd.core.mvcc.upkeep.revived_rows import needs_check
+from actcd.core.progress import ReportProgress, counted, ignore_progress
 from actcd.files.filesystem import DISK
 from actcd.storage import plyvel
 from actcd.storage.force_compaction import compaction_markers
@@ -143,7 +144,7 @@ class LevelDbBackend(ReopeningWriter):
         """Return the live row that refers to the record *at*."""
         return POINTER_TAG + at if place_of_key(at)[0] < self.log_start else self.log.reader.live_row(at)
 
-    def clear(self) -> None:
+    def clear(self, progress: ReportProgress = ignore_progress) -> None:
         """Delete everything except for the description of the store."""
         with self._gate, self._cleaning:
             self._delete_rows(self._row_keys(MANIFEST, GARBAGE_END))
@@ -153,9 +154,12 @@ class LevelDbBackend(ReopeningWriter):
                 self.log.clear()
             self.log.delete_obsolete()
             self._has_old_records = False
-            self._delete_rows(self._row_keys(_FIRST_KEY, LAYOUT))
-            self._delete_rows(self._row_keys(after(LAYOUT), _LIVE_END_KEY))
-            self._delete_rows(self._row_keys(_LIVE_END_KEY + b"\x00", LAST_KEY))
+            keys = chain(
+                self._row_keys(_FIRST_KEY, LAYOUT),
+                self._row_keys(after(LAYOUT), _LIVE_END_KEY),
+                self._row_keys(_LIVE_END_KEY + b"\x00", LAST_KEY),
+            )
+            self._delete_rows(counted(keys, progress, "rows deleted"))
             self._merge_range(_FIRST_KEY, BEHIND_LAST_KEY)  # otherwise the deleted rows would count against the quota
 
     def size_bytes(self) -> int:

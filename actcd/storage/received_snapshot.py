@@ -5,7 +5,9 @@ is changed, so the replacement has to be completed: during it, the store has no 
 the store behind the log's snapshot repeats it from the file. The file is deleted when the store is complete and
 durable.
 
-Members send no hash, and bbolt has no checksums. So the receiver appends the SHA-256 of the bytes that it has received.
+Members send no hash, and bbolt has no checksums. So the receiver appends a table with a checksum for each block that it
+has received, which verifies all later reads, and the SHA-256 of both. That is compared only if the table is damaged,
+and by actcd 0.7.0, which takes the table for free space.
 """
 
 from __future__ import annotations
@@ -19,10 +21,20 @@ from typing import TYPE_CHECKING
 from actcd.core.alarms.copy_mark import COPY_MARK
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
 from actcd.core.mvcc.upkeep.revived_rows import CHECK_MARK
+from actcd.core.progress import ReportProgress, ignore_progress
+from actcd.files.checksums import Checksums
 from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.load import import_into
-from actcd.storage.bbolt.pages import BoltError, has_trailer
-from actcd.storage.bbolt.status import verify
+from actcd.storage.bbolt.pages import (
+    META_SIZE_BYTES,
+    PAGE_HEADER_SIZE_BYTES,
+    SECTOR_SIZE_BYTES,
+    BoltError,
+    MalformedMeta,
+    Meta,
+)
+from actcd.storage.bbolt.reader import HashCheck
+from actcd.storage.bbolt.status import verify_received
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -54,9 +66,12 @@ def snapshot_path(folder: Path, index: int) -> Path:
 class SnapshotFile:
     """A file that is being received. Used by one thread at a time."""
 
-    def __init__(self, folder: Path, index: int, number: int, fs: FileSystem = DISK) -> None:
+    def __init__(
+        self, folder: Path, index: int, number: int, fs: FileSystem = DISK, progress: ReportProgress = ignore_progress
+    ) -> None:
         """Create a file in *folder*. *number* distinguishes simultaneous transfers. Raises OSError."""
         self._fs = fs
+        self._progress = progress
         self._final = snapshot_path(folder, index)
         self._path = folder / f"tmp-incoming-{index:016x}-{number}"
         self._size_bytes = self._look_at_bytes = 0
@@ -64,6 +79,9 @@ class SnapshotFile:
         self._file = fs.create(self._path)
         self._open = True
         self._digest = sha256()
+        self._checksums = Checksums(self._file, self._path)
+        self._head = b""
+        """The start of the file, up to the end of its first meta page's contents."""
         self._sync_error: OSError | None = None
 
     def write(self, piece: bytes) -> None:
@@ -71,9 +89,20 @@ class SnapshotFile:
         self._expect_synced()
         self._file.write_at(self._size_bytes, piece)
         self._digest.update(piece)
+        self._checksums.add(piece)
+        self._head += piece[: PAGE_HEADER_SIZE_BYTES + META_SIZE_BYTES - len(self._head)]
         self._size_bytes += len(piece)
         if self._size_bytes >= self._look_at_bytes:
             self._expect_room()
+            self._progress("bytes received", self._size_bytes, self._stated_bytes())
+
+    def _stated_bytes(self) -> int:
+        """Return the size that the first page states; 0 if that is invalid."""
+        try:
+            meta = Meta.decode(self._head[PAGE_HEADER_SIZE_BYTES:])
+        except MalformedMeta:
+            return 0
+        return meta.page_count * meta.page_size
 
     def sync(self) -> None:
         """Make the pieces durable. An error is kept for write() and keep(), because the system reports it only once."""
@@ -105,13 +134,15 @@ class SnapshotFile:
 
         Slow. Raises OSError or CorruptSnapshotError.
         """
-        if not has_trailer(self._size_bytes):
-            self._file.write_at(self._size_bytes, self._digest.digest())
+        if not self._size_bytes % SECTOR_SIZE_BYTES:  # otherwise it has a hash, or is cut off
+            table = self._checksums.table(SECTOR_SIZE_BYTES)
+            self._digest.update(table)
+            self._file.write_at(self._size_bytes, table + self._digest.digest())
         self.sync()
         self._expect_synced()
         self._close()
         try:
-            verify(self._path, self._fs)
+            verify_received(self._path, self._fs, self._progress)
         except BoltError as error:
             self.discard()
             raise CorruptSnapshotError(str(error)) from error
@@ -125,7 +156,12 @@ class SnapshotFile:
 
 
 def replace_store(
-    path: Path, backend: Backend, conf_state: bytes, members: Iterable[Member] = (), fs: FileSystem = DISK
+    path: Path,
+    backend: Backend,
+    conf_state: bytes,
+    members: Iterable[Member] = (),
+    fs: FileSystem = DISK,
+    progress: ReportProgress = ignore_progress,
 ) -> None:
     """Durably replace the contents of *backend* by those of the file at *path*, then delete the file.
 
@@ -142,8 +178,8 @@ def replace_store(
             yield _CONF_STATE, conf_state
 
     backend.write([(APPLIED_INDEX, None), (CHECK_MARK, None)], sync=True)  # the check is only for the first layout
-    backend.clear()
-    import_into(path, backend, last=last_changes, fs=fs)
+    backend.clear(progress)
+    import_into(path, backend, progress, last_changes, fs, HashCheck.UNLESS_CHECKSUMS)
     fs.remove_in_pieces(path)
 
 

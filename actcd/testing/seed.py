@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 import yaml
 
 from actcd.cli.data.restore import RestoreOptions, restore
+from actcd.core.progress import ignore_progress
 from actcd.files.filesystem import UnsyncedFileSystem
 
 if TYPE_CHECKING:
@@ -42,4 +43,4 @@ def restore_into(config: Config, snapshot: Path) -> None:
         clustering.initial_advertise_peer_urls,
         skip_hash_check=True,  # a copy of a store's database file does not end with a hash
     )
-    restore(options, UnsyncedFileSystem(), lambda _what, _count: None)
+    restore(options, UnsyncedFileSystem(), ignore_progress)

@@ -13,6 +13,7 @@ from actcd.actors.messages.raft import Step
 from actcd.actors.messages.raft_questions import AwaitsSnapshot
 from actcd.core.membership import v2store
 from actcd.core.membership.member import MalformedMember
+from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.storage.received_snapshot import CorruptSnapshotError, SnapshotFile, discard_snapshot, snapshot_path
 
 if TYPE_CHECKING:
@@ -49,10 +50,10 @@ class IncomingSnapshots:
         """The latest received file for each index, which will replace the others on the disk. If raft rejects an
         earlier one, this file must not be deleted."""
 
-    def begin(self, message: Message) -> SnapshotFile:
+    def begin(self, message: Message, progress: ReportProgress = ignore_progress) -> SnapshotFile:
         """Return a file for the snapshot in *message*. Raises OSError."""
         self._begun_count += 1
-        return SnapshotFile(self._folder, _snapshot(message).metadata.index, self._begun_count, self._fs)
+        return SnapshotFile(self._folder, _snapshot(message).metadata.index, self._begun_count, self._fs, progress)
 
     def sync(self, file: SnapshotFile, then: Callable[[], None]) -> None:
         """Make the received part of *file* durable, and call *then*."""

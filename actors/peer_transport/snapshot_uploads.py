@@ -6,6 +6,7 @@ from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING
 
+from actcd.actors.snapshot_progress import SnapshotProgress
 from actcd.core.metrics import SYNC_BOUNDS_S, TRANSFER_BOUNDS_S, Histogram, Sample
 from actcd.core.snapshot_metrics import SnapshotMetrics
 
@@ -34,8 +35,10 @@ class SnapshotUploads:
 
     def open_sink(self, message: Message) -> Sink:
         """Return the sink for the snapshot that follows *message*. Raises OSError."""
+        assert message.snapshot is not None, "checked where it was read"
+        progress = SnapshotProgress(message.snapshot.metadata.index, self._clock.monotonic_s, self._logger)
         try:
-            file = self._incoming.begin(message)
+            file = self._incoming.begin(message, progress)
         except OSError as error:
             self._log_rejection(message, str(error))
             raise

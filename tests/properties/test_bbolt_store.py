@@ -89,8 +89,7 @@ def test_rebuilding_restores_the_derived_data(history: History) -> None:
     expected = content(store)
     spaces = (HISTORY, CURRENT, ATTACHED)
     store.backend.write([(key, None) for space in spaces for key in store.backend.scan_keys(space, after(space))])
-    for _ in rebuild(store.backend):
-        pass
+    rebuild(store.backend)
     assert content(store) == expected
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from actcd.archive.errors import BrokenTimeline, DamagedSegment
 from actcd.archive.format.catalog import CHANGES
 from actcd.archive.format.digests import WINDOW, first_difference
+from actcd.core.progress import ReportProgress, ignore_progress
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -32,9 +33,9 @@ def _is_of_first_release(segment: Segment) -> bool:
     return not (segment.stamp.chain or segment.stamp.position.log_index)
 
 
-def check(segment: Segment, entry: Entry) -> Segment:
+def check(segment: Segment, entry: Entry, progress: ReportProgress = ignore_progress) -> Segment:
     """Read all of *segment*, which needs no key, and compare it with its name. Raises DamagedSegment."""
-    segment.check()
+    segment.check(progress)
     first, last = entry.first_revision, entry.last_revision
     if (segment.first_revision, segment.last_revision) != (first, last):
         raise DamagedSegment(f"{segment.name} contains revisions {segment.first_revision} to {segment.last_revision}")

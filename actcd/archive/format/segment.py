@@ -33,6 +33,7 @@ from actcd.archive.format.layout import (
     decode_rows,
 )
 from actcd.core.mvcc.record import key_of
+from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.core.wire.varint import varint
 
 if TYPE_CHECKING:
@@ -207,12 +208,13 @@ class Segment:
         """The leases of keys in a segment of changes. Those of a base are in its bucket `lease`."""
         return [Lease(id_ - (1 << 64) if id_ >> 63 else id_, ttl) for id_, ttl in self._pairs(self._lease_blocks)]
 
-    def check(self) -> None:
+    def check(self, progress: ReportProgress = ignore_progress) -> None:
         """Read the whole segment, and compare its SHA-256. Raises DamagedSegment."""
         digest = sha256()
         end = self.size_bytes - _DIGEST_SIZE_BYTES
         for at in range(0, self._tail_at, 8 * BLOCK_SIZE_BYTES):
             digest.update(self._read_range(at, min(8 * BLOCK_SIZE_BYTES, self._tail_at - at)))
+            progress("bytes checked", at, self.size_bytes)
         digest.update(self._tail[: end - self._tail_at])
         if digest.hexdigest() != self.sha256:
             raise self._damaged(f"expected sha256 {self.sha256}, as its end says, found {digest.hexdigest()}")

@@ -6,7 +6,7 @@ are copied to a temporary folder first (copies.py).
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.errors import ArchiveError, DamagedSegment
 from actcd.archive.format.base import auth_version_in
@@ -16,23 +16,20 @@ from actcd.archive.format.layout import AUTH_BUCKETS, UNREADABLE_AUTH
 from actcd.archive.moments import show_moment
 from actcd.archive.reading.copies import Copies
 from actcd.archive.reading.points import auth_mark
-from actcd.archive.reading.state import ALARM, Size, State, measure
+from actcd.archive.reading.state import ALARM, KEY, Size, State, measure
+from actcd.core.progress import ReportProgress, counted
 from actcd.files.streams import new_file
 from actcd.proto.rpc_pb2 import CORRUPT, AlarmMember
 from actcd.storage.bbolt.writer import write_buckets
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator
+    from collections.abc import Iterator
     from pathlib import Path
 
     from actcd.archive.format.catalog import Entry
     from actcd.archive.reading.archive import Archive
     from actcd.archive.reading.points import Point
     from actcd.archive.reading.state import Items
-
-    Progress = Callable[[str, int], None]
-
-_ROWS_PER_REPORT: Final = 10_000
 
 
 class Plan(NamedTuple):
@@ -50,14 +47,14 @@ class OldUsers(ArchiveError):
 
 
 def prepare(
-    archive: Archive, point: Point, folder: Path, progress: Progress, *, accepts_old_users: bool = False
+    archive: Archive, point: Point, folder: Path, progress: ReportProgress, *, accepts_old_users: bool = False
 ) -> Plan:
     """Read and check the segments of the state at *point*, with temporary copies in *folder*.
 
     Other segments with the same revisions replace damaged ones. Raises ArchiveError, which names the damage and
     the last state before it, if there are none.
     """
-    copies = Copies(archive.objects, folder)
+    copies = Copies(archive.objects, folder, progress)
     plan, old_users = archive.listing.again(lambda: _prepare(archive, point, copies, progress))
     if old_users and not accepts_old_users:
         raise OldUsers(
@@ -70,7 +67,7 @@ def prepare(
     return plan
 
 
-def _prepare(archive: Archive, point: Point, copies: Copies, progress: Progress) -> tuple[Plan, str]:
+def _prepare(archive: Archive, point: Point, copies: Copies, progress: ReportProgress) -> tuple[Plan, str]:
     timeline = archive.timeline(point.timeline)
     archive.listing.check_overlap(timeline, point.revision)
     faults: dict[Entry, str] = {}
@@ -95,8 +92,12 @@ def _prepare(archive: Archive, point: Point, copies: Copies, progress: Progress)
     if any(AlarmMember.FromString(key).alarm == CORRUPT for key, _ in segments[0].bucket(ALARM)):
         warnings.append(f"the source had the alarm CORRUPT at revision {cover.base.last_revision}: check the data")
     size, after = Size(0, 0, 0), 0
+    row_count = sum(segment.row_count for segment in segments)
     for segment in segments:
-        size, after = measure(segment, after + 1, point.revision, size, progress), segment.last_revision
+        size = measure(
+            segment, after + 1, point.revision, size, lambda done: progress("revisions read", done, row_count)
+        )
+        after = segment.last_revision
     return Plan(point, State(point.revision, segments[0], segments[1:], auth), size, tuple(warnings)), old_users
 
 
@@ -133,18 +134,16 @@ def _last_before(archive: Archive, intact: Timeline, point: Point) -> str:
     return f"the last state before that is revision {before[-1]}{made}: restore it with --revision {before[-1]}"
 
 
-def write_snapshot(state: State, path: Path, progress: Progress) -> int:
-    """Durably write *state* to a new file, followed by its SHA-256 as in snapshots of etcd. Return the size in bytes.
+def write_snapshot(plan: Plan, path: Path, progress: ReportProgress) -> int:
+    """Durably write the state to a new file, followed by its SHA-256 as in snapshots of etcd. Return the size in bytes.
 
     Raises ArchiveError, BoltError or OSError.
     """
     with new_file(path) as file:
-        buckets = ((name.encode(), _counted(items, progress)) for name, items in state.buckets())
-        return write_buckets(file, buckets, with_hash=True)
+        return write_buckets(file, _buckets(plan, progress), with_hash=True, progress=progress)
 
 
-def _counted(items: Iterable[tuple[bytes, bytes]], progress: Progress) -> Iterator[list[bytes]]:
-    for count, item in enumerate(items, 1):
-        yield list(item)
-        if not count % _ROWS_PER_REPORT:
-            progress("revisions written", count)
+def _buckets(plan: Plan, progress: ReportProgress) -> Iterator[tuple[bytes, Iterator[list[bytes]]]]:
+    for name, items in plan.state.buckets(progress=progress):
+        reported = counted(items, progress, "revisions written", plan.size.row_count) if name == KEY else items
+        yield name.encode(), map(list, reported)

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.core.mvcc.record import key_of, succession
 from actcd.core.mvcc.upkeep.compaction import NEVER
 from actcd.core.mvcc.upkeep.hashing import HashKv
+from actcd.core.progress import ReportProgress, counted, ignore_progress
 from actcd.core.wire.varint import varint
 from actcd.proto.kv_pb2 import KeyValue
 
@@ -39,7 +40,7 @@ _META: Final = "meta"
 _REVISION: Final = Struct(">QcQ")
 _SUB_BITS: Final = 32
 _HASHED_AT_ONCE: Final = 1000
-_ROWS_PER_REPORT: Final = 10_000
+_ROWS_PER_REPORT: Final = 100
 
 
 class Size(NamedTuple):
@@ -88,13 +89,15 @@ class State:
             yield from segment.rows(max(first_revision, after + 1), last)
             after = segment.last_revision
 
-    def buckets(self, keys_max: int = KEYS_MAX) -> Iterator[tuple[str, Items]]:
+    def buckets(
+        self, keys_max: int = KEYS_MAX, progress: ReportProgress = ignore_progress
+    ) -> Iterator[tuple[str, Items]]:
         """Yield the name and the items of each bucket of etcd's database. Read them in this order.
 
         The rows are those that the source's last compaction has left. If more than *keys_max* keys were changed, some
         more remain, and the marks in the bucket `meta` make the server that opens the database remove them.
         """
-        last, is_complete = self._last_changes(self.compact_revision, keys_max)
+        last, is_complete = self._last_changes(self.compact_revision, keys_max, progress)
         leases = self._leases()
         names = {*self._base.buckets, *self._auth, KEY, _LEASE, _META}
         for name in sorted(names):
@@ -128,14 +131,17 @@ class State:
                     parts.clear()
         return HashKv(google_crc32c.extend(crc, b"".join(parts)), self.revision, compacted)
 
-    def _last_changes(self, until: int, keys_max: int | None) -> tuple[dict[bytes, int], bool]:
+    def _last_changes(
+        self, until: int, keys_max: int | None, progress: ReportProgress = ignore_progress
+    ) -> tuple[dict[bytes, int], bool]:
         """Return the position of each key's last change up to *until* that may have replaced an earlier row.
 
         The flag is false if there were more than *keys_max* keys. Rows before the base's compaction replace nothing.
         """
         last: dict[bytes, int] = {}
         is_complete = True
-        for row in self.rows(max(self._finished, 0), until) if until >= self._finished else ():
+        rows = self.rows(max(self._finished, 0), until) if until >= self._finished else ()
+        for row in counted(rows, progress, "revisions compacted"):
             if row.tombstone or _may_replace(row):
                 key = key_of(row.kv)
                 if keys_max is not None and len(last) >= keys_max and key not in last:
@@ -187,7 +193,7 @@ class State:
 
 
 def measure(
-    segment: Segment, first_revision: int, last_revision: int, size: Size, progress: Callable[[str, int], None]
+    segment: Segment, first_revision: int, last_revision: int, size: Size, progress: Callable[[int], None]
 ) -> Size:
     """Add the rows of *segment* to *size*. This reads all of them, and so finds damage.
 
@@ -204,7 +210,7 @@ def measure(
         elif row.revision <= finished or not _may_replace(row):
             key_count += bool(row.kv)
         if not row_count % _ROWS_PER_REPORT:
-            progress("revisions read", row_count)
+            progress(row_count)
     return Size(key_count, row_count, size_bytes)
 
 

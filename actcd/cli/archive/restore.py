@@ -92,6 +92,7 @@ def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
 
     raise_limit_fully()
     restored = restore(options, PosixFileSystem(), progress, make_snapshot)
+    progress.clear()
     point = plans[0].point
     put_restored(described(point), options, restored)
     if "," in given[INITIAL_CLUSTER]:
@@ -108,6 +109,7 @@ def chosen_state(
     if len(archive.listing.lines) > 1:
         sys.stderr.writelines(f"note: {line}\n" for line in archive.listing.lines)
     plan = prepare(archive, point, folder, progress, accepts_old_users=given[OLD_USERS])
+    progress.clear()
     for warning in plan.warnings:
         sys.stderr.write(f"warning: {warning}\n")
     return plan
@@ -126,7 +128,8 @@ def _prepared(given: Invocation, url: str, folder: Path, target: Path, progress:
 
 def save_state(plan: Plan, path: Path, progress: Progress) -> int:
     """Write the snapshot *path*, and return its size in bytes."""
-    size_bytes = write_snapshot(plan.state, path, progress)
+    size_bytes = write_snapshot(plan, path, progress)
+    progress.clear()
     if count := len(plan.state.unknown_leases):
         print_note(f"the archive has no TTL for the leases of {count} keys: they get {UNKNOWN_TTL_S} s")
     return size_bytes

@@ -76,6 +76,7 @@ def _verify(given: Invocation) -> None:
         for timeline in archive.timelines:
             for fault in verify(archive.listing, timeline.number, copies, progress):
                 faults.append(fault)
+                progress.clear()
                 put_line(fault)
         try:
             plan = prepare(archive, archive.point(), folder, progress)
@@ -83,8 +84,10 @@ def _verify(given: Invocation) -> None:
             raise
         except ArchiveError as error:
             faults.append(str(error))
+            progress.clear()
             put_line(f"the last state cannot be restored: {error}")
         if (given[_LIVE] or given[DISCOVERY_SRV]) and not faults:
+            progress.clear()
             put_line(_compared(plan, given))
     if faults:
         raise CommandError(f"{url} has {len(faults)} faults")

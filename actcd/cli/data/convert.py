@@ -57,6 +57,7 @@ if TYPE_CHECKING:
     from contextlib import AbstractContextManager
     from pathlib import Path
 
+    from actcd.core.progress import ReportProgress
     from actcd.core.raft.messages import Entry, Snapshot
     from actcd.wal.codec import Metadata
 
@@ -95,7 +96,7 @@ class Converted(NamedTuple):
 
 
 def to_actcd(
-    data_dir: Path, wal_dir: Path, output: Path | None, progress: Callable[[str, int], None], *, force: bool = False
+    data_dir: Path, wal_dir: Path, output: Path | None, progress: ReportProgress, *, force: bool = False
 ) -> Converted:
     """Create *output*, a data directory of actcd, from that of a stopped etcd; None converts it in place.
 
@@ -150,7 +151,7 @@ def copy_original(data_dir: Path, wal_dir: Path) -> Path:
     return copy
 
 
-def to_etcd(store: Store, data_dir: Path, wal_dir: Path, output: Path | None) -> Converted:
+def to_etcd(store: Store, data_dir: Path, wal_dir: Path, output: Path | None, progress: ReportProgress) -> Converted:
     """Create *output*, a data directory of etcd, from ours; None converts it in place.  *store* is open for reading.
 
     Raises the exceptions of to_actcd(), and then leaves everything unchanged.
@@ -159,7 +160,7 @@ def to_etcd(store: Store, data_dir: Path, wal_dir: Path, output: Path | None) ->
     def fill(path: Path, wal: Path, snap: Path, log: MemberLog) -> Converted:
         converted = _converted(store, log, data_dir)
         _cover_higher_version(store, log, wal, snap)
-        export(store.view(), path)
+        export(store.view(), path, progress=progress)
         return converted
 
     if output is not None:

@@ -17,11 +17,13 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import structlog
 
 from actcd.cli.tools.offline import Kind, NotUsable, Place, lock_store, open_copy
+from actcd.cli.tools.output import Progress
 from actcd.cli.tools.requests import request_name
 from actcd.config.schema import Config
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX
 from actcd.core.mvcc.store import Store
 from actcd.core.printable import printable
+from actcd.core.progress import ReportProgress, counted
 from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.continuity import how_to_rescue
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
@@ -79,14 +81,14 @@ def save_stopped(folder: SeatFolder, path: Path, config: Config | None = None, e
 
 def save_without_log(folder: SeatFolder, path: Path) -> int:
     """Create the snapshot *path* from the store alone; return its revision. Raises NotUsable, StorageError, OSError."""
-    with _locked(folder), unfinished_folder(path.parent) as work:
+    with _locked(folder), unfinished_folder(path.parent) as work, Progress() as progress:
         store = folder.member / "db"
-        _copy(store, work / "db")
+        _copy(store, work / "db", progress)
         with open_copy(store, work / "db") as backend:
             if not int.from_bytes(backend.get(APPLIED_INDEX) or b""):
                 raise NotUsable(f"the store in {store} is empty or incomplete, so it cannot be saved without its log")
             view = Store.open(backend).view()
-            export(view, work / "snapshot", with_hash=True)
+            export(view, work / "snapshot", with_hash=True, progress=progress)
         put_in_place(work / "snapshot", path)
         return view.revision
 
@@ -113,14 +115,14 @@ def save_whole_log(config: Config, folder: SeatFolder, path: Path, end_index: in
     config = Config(member=config.member, features=config.features._replace(max_learners=sys.maxsize))
     fault = ""
     while True:
-        with unfinished_folder(path.parent) as work:
+        with unfinished_folder(path.parent) as work, Progress() as progress:
             copy, new = SeatFolder(work / "copy"), work / "snapshot"
-            _copy(folder.wal, copy.wal)
-            _copy(folder.snap, copy.snap)
-            _copy(folder.member / "db", copy.member / "db")
+            _copy(folder.wal, copy.wal, progress)
+            _copy(folder.snap, copy.snap, progress)
+            _copy(folder.member / "db", copy.member / "db", progress)
             try:
                 with store_errors(copy.member / "db"):
-                    saved = _save_copy(config, copy, new, end_index)
+                    saved = _save_copy(config, copy, new, end_index, progress)
             except _Unappliable as error:  # it may have left a part of its changes in the copy
                 end_index, fault = error.index, str(error)
                 continue
@@ -148,15 +150,19 @@ def shortcomings(saved: Saved | None, folder: SeatFolder) -> Iterator[str]:
     yield f"To see what it lacks, run: {command}"
 
 
-def _copy(source: Path, target: Path) -> None:
+def _copy(source: Path, target: Path, progress: ReportProgress) -> None:
     """Copy a folder. Its checksums reveal the bad blocks that matter. Without a sync, a log could lose its end."""
     target.mkdir(parents=True)
-    for path in files_in(source, "*"):
-        if path.name not in {*VOLUME_NAMES, FOLDER_NAME}:
-            (_copy if path.is_dir() else copy_readable)(path, target / path.name)
+    paths = [path for path in files_in(source, "*") if path.name not in {*VOLUME_NAMES, FOLDER_NAME}]
+    for count, path in enumerate(paths):
+        progress(f"files of {target.name} copied", count, len(paths))
+        if path.is_dir():
+            _copy(path, target / path.name, progress)
+        else:
+            copy_readable(path, target / path.name)
 
 
-def _save_copy(config: Config, copy: SeatFolder, path: Path, end_index: int) -> Saved:
+def _save_copy(config: Config, copy: SeatFolder, path: Path, end_index: int, progress: ReportProgress) -> Saved:
     """Apply the log of *copy*, and export its store."""
     logger = structlog.wrap_logger(structlog.ReturnLogger())
     with ExitStack() as opened:
@@ -172,7 +178,7 @@ def _save_copy(config: Config, copy: SeatFolder, path: Path, end_index: int) -> 
                 f"the store has applied the entries up to {store.applied_index}: --end-index must be higher"
             )
         entries = log.entries(max(store.applied_index + 1, log.first), log.last + 1)
-        for entry in entries:
+        for entry in counted(entries, progress, "entries applied", len(entries)):
             if entry.index == end_index:
                 break
             try:
@@ -189,6 +195,6 @@ def _save_copy(config: Config, copy: SeatFolder, path: Path, end_index: int) -> 
             applier.take_effects()
             applier.take_changes()
         store.flush(sync=False)
-        export(store.view(), path, with_hash=True)
+        export(store.view(), path, with_hash=True, progress=progress)
         lacking = [each for each in entries if each.index > store.applied_index]
         return Saved(booted.metadata.cluster_id, store.revision, store.applied_index, lacking)

@@ -35,6 +35,7 @@ from actcd.core.mvcc.key_encoding import (
 )
 from actcd.core.mvcc.record import POINTER_TAG, revision_of_row
 from actcd.core.mvcc.store import Store
+from actcd.core.progress import ReportProgress, counted
 from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
 from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
 from actcd.daemon.bootstrap.restored_revision import record_restored_revision
@@ -98,14 +99,13 @@ class Restored:
 def restore(
     options: RestoreOptions,
     fs: FileSystem,
-    progress: Callable[[str, int], None],
+    progress: ReportProgress,
     make_snapshot: Callable[[Path], Path] | None = None,
 ) -> Restored:
     """Create the data directory, or leave nothing behind.
 
-    *progress* is called with the kind of data that is being written, and the amount.  *make_snapshot* writes a snapshot
-    into a temporary folder, which then replaces that of the *options*.  Raises RestoreError, BoltError, StorageError,
-    WalError or OSError.
+    *make_snapshot* writes a snapshot into a temporary folder, which then replaces that of the *options*.  Raises
+    RestoreError, BoltError, StorageError, WalError or OSError.
     """
     _check_identity(options)
     directory = NewDirectory(options.data_dir, options.wal_dir, None if make_snapshot else options.snapshot)
@@ -130,7 +130,7 @@ def _check_identity(options: RestoreOptions) -> None:
         raise RestoreError("; ".join(str(fault) for fault in faults))
 
 
-def _restore(options: RestoreOptions, store: Path, fs: FileSystem, progress: Callable[[str, int], None]) -> Restored:
+def _restore(options: RestoreOptions, store: Path, fs: FileSystem, progress: ReportProgress) -> Restored:
     token = options.initial_cluster_token
     members = [Member.new(each.name, [str(url) for url in each.peer_urls], token) for each in options.initial_cluster]
     local = next(member for member in members if member.name == options.name)
@@ -150,12 +150,13 @@ def _restore(options: RestoreOptions, store: Path, fs: FileSystem, progress: Cal
         applier = _opened(backend, metadata, options.snapshot)
         kept_version = keep_level(applier.store)
         backend.write([], sync=True)
+        live_rows = applier.store.staging.scan_keys(CURRENT, after(CURRENT))
         restored = Restored(
             metadata.node_id,
             metadata.cluster_id,
             snapshot_revision,
             applier.store.revision,
-            sum(row != CURRENT for row in applier.store.staging.scan_keys(CURRENT, after(CURRENT))),
+            sum(row != CURRENT for row in counted(live_rows, progress, "keys counted")),
             len(applier.leases),
             backend.size_bytes(),
             tuple(_notes(options, applier, imported.unknown_buckets, newer_version, kept_version)),

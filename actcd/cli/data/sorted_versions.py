@@ -18,20 +18,19 @@ from actcd.storage.bbolt.load import NotAStore
 from actcd.storage.bbolt.reader import BoltFile
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
     from pathlib import Path
 
+    from actcd.core.progress import ReportProgress
     from actcd.core.usage.disk_usage import Version
 
 RUN_BYTES_MAX = 32 << 20
 _VERSION_BYTES: Final = 150
 """Memory of a version without its key."""
-_ELEMENT_BYTES: Final = 33
-"""Size of a record in the file without its KeyValue."""
 _PIECES_PER_RUN: Final = 256
 
 
-def sorted_versions(path: Path, prefix: bytes, progress: Callable[[str, int, int], None]) -> Iterator[list[Version]]:
+def sorted_versions(path: Path, prefix: bytes, progress: ReportProgress) -> Iterator[list[Version]]:
     """Yield the versions below *prefix* in the bbolt file at *path*. Raises BoltError or OSError."""
     with ScratchFile() as spill:
         runs: list[Iterator[list[Version]]] = []
@@ -48,12 +47,12 @@ def sorted_versions(path: Path, prefix: bytes, progress: Callable[[str, int, int
             yield versions
 
 
-def _runs(path: Path, prefix: bytes, progress: Callable[[str, int, int], None]) -> Iterator[list[Version]]:
-    with BoltFile(path) as file:
+def _runs(path: Path, prefix: bytes, progress: ReportProgress) -> Iterator[list[Version]]:
+    with BoltFile(path, progress=progress) as file:
         if KEY_BUCKET not in file.buckets:
             raise NotAStore(f"{path} is a bbolt file, but no store of etcd")
         run: list[Version] = []
-        run_bytes = read_bytes = shown_bytes = 0
+        run_bytes = 0
         for revision, kv, at in file.located_items(KEY_BUCKET):
             size_bytes = len(kv)
             try:
@@ -62,10 +61,6 @@ def _runs(path: Path, prefix: bytes, progress: Callable[[str, int, int], None]) 
                 )  # the call takes a fifth of the time
             except IndexError:
                 raise NotAStore(f"{path} contains an invalid record at offset {at}") from None
-            read_bytes += size_bytes + _ELEMENT_BYTES
-            if read_bytes >= shown_bytes:
-                shown_bytes = read_bytes + (1 << 20)
-                progress("bytes", read_bytes, file.size_bytes)
             if not prefix or key.startswith(prefix):
                 run.append((key, -size_bytes if is_tombstone(revision) else size_bytes))
                 run_bytes += len(key) + _VERSION_BYTES

@@ -39,17 +39,23 @@ def format_hash(made: HashKv, how: str) -> str:
 
 def hash_with_progress(view: View, revision: int, progress: Progress) -> HashKv:
     """Return the hash of *view* at *revision*.  Raises NotUsable for a compacted or future revision."""
+    hashed_bytes = 0
+
+    def extend(crc: int, data: bytes) -> int:
+        nonlocal hashed_bytes
+        hashed_bytes += len(data)
+        return int(google_crc32c.extend(crc, data))
+
     try:
-        steps = hash_kv_steps(view, revision, google_crc32c.extend)
-        count = 0
+        total_bytes = view.revisions_bytes(view.checked(revision))
+        steps = hash_kv_steps(view, revision, extend)
         while True:
             try:
                 next(steps)
             except StopIteration as stop:
                 made: HashKv = stop.value
                 return made
-            count += 1
-            progress("batches read", count)
+            progress("bytes hashed", hashed_bytes, total_bytes)
     except EtcdError as error:
         raise NotUsable(
             f"revision {revision}: {error} (it contains revisions {max(view.compact_revision, 1)} to {view.revision})"

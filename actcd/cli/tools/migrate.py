@@ -84,7 +84,7 @@ def _convert(given: Invocation) -> None:
             made = to_actcd(data_dir, wal_dir, output, progress, force=given[_FORCE])
         else:
             with open_store(place, progress) as store:
-                made = to_etcd(store, data_dir, wal_dir, output)
+                made = to_etcd(store, data_dir, wal_dir, output, progress)
     server = given[_TO]
     if server == "etcd" and made.cluster_version:
         server = f"etcd {made.cluster_version.rpartition('.')[0]} or later"

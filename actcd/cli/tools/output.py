@@ -41,14 +41,20 @@ class Progress:
         self._clock_s = clock_s
         self._on = self._terminal.isatty()
         self._began_s = clock_s()
-        self._drawn_s: float | None = None
+        """When the current stage began."""
+        self._due_s = self._began_s + QUIET_S
+        self._is_shown = False
         self._what = ""
 
     def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
-        if self._drawn_s is not None:
+        self.clear()
+
+    def clear(self) -> None:
+        """Remove the line, so that other output can follow."""
+        if self._is_shown:
             self._show("")
 
     def __call__(self, what: str, count: int, total: int = 0) -> None:
@@ -58,12 +64,12 @@ class Progress:
         now_s = self._clock_s()
         if what != self._what:
             self._what, self._began_s = what, now_s if self._what else self._began_s
-        due_s = self._began_s + QUIET_S if self._drawn_s is None else self._drawn_s + _REDRAW_S
-        if now_s >= due_s:
-            self._drawn_s = now_s
+        if now_s >= self._due_s:
+            self._due_s = now_s + _REDRAW_S
             self._show(progress_line(what, count, total, now_s - self._began_s))
 
     def _show(self, line: str) -> None:
+        self._is_shown = bool(line)
         self._terminal.write(f"\r\x1b[K{line}")
         self._terminal.flush()
 
@@ -71,8 +77,8 @@ class Progress:
 def progress_line(what: str, count: int, total: int, elapsed_s: float) -> str:
     """Return a progress bar and the remaining time if *total* is known; otherwise the count and the rate."""
     rate = count / elapsed_s if elapsed_s > 0 else 0.0
-    in_bytes = what == "bytes"
-    done = human_size(count) if in_bytes else f"{count:,} {what}"
+    in_bytes = what.startswith("bytes")
+    done = human_size(count) + what.removeprefix("bytes") if in_bytes else f"{count:,} {what}"
     speed = f"{human_size(int(rate))}/s" if in_bytes else f"{rate:,.0f}/s"
     if not total:
         return f"{done}, {speed}"

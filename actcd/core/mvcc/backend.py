@@ -15,6 +15,7 @@ from actcd.core.mvcc.key_encoding import LAYOUT
 from actcd.core.mvcc.open_snapshots import OpenSnapshots
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, POINTER_TAG, RECORD_TAG, tagged, untagged
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
+from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -152,7 +153,7 @@ class Backend(Reader, Protocol):
     def live_row(self, at: bytes) -> bytes:
         """Return the live row that refers to the record *at*."""
 
-    def clear(self) -> None:
+    def clear(self, progress: ReportProgress = ignore_progress) -> None:
         """Delete everything except for the description of the store. This takes long, and is not atomic."""
 
     def write(self, changes: Iterable[tuple[bytes, bytes | None]], *, sync: bool = False) -> None:
@@ -347,7 +348,7 @@ class MemoryBackend(MemoryReader, Backend):
         return POINTER_TAG + at
 
     @override
-    def clear(self) -> None:
+    def clear(self, progress: ReportProgress = ignore_progress) -> None:
         self.write([(key, None) for key in self._items if not key.startswith(LAYOUT)])
 
     @override

@@ -122,6 +122,10 @@ class View:
         """Return the sizes of revision_parts(), which is much faster."""
         return self.reader.record_part_sizes(record_start(first), self._end_of(last), [])
 
+    def revisions_bytes(self, last: int = -1) -> int:
+        """Return the total size of revision_parts(). It does not pause, so it is only for commands."""
+        return sum([sum(sizes) for sizes in self.revision_part_sizes(0, last)])
+
     def _end_of(self, last: int) -> bytes:
         return record_start((self.revision if last < 0 else last) + 1)
 

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 from functools import partial
+from time import monotonic
 from typing import TYPE_CHECKING, NamedTuple
 
 from google.protobuf.message import DecodeError
 
+from actcd.actors.snapshot_progress import SnapshotProgress
 from actcd.config.feature_gates import is_on
 from actcd.core.alarms.disk_space import DiskSpaceMonitor
 from actcd.core.alarms.quota import Quota
@@ -420,7 +422,8 @@ def _taken_over(
     logger.info("installing a snapshot that was received before the last stop", index=index)
     try:
         members = v2store.members_in(recovered.v2_tree)
-        replace_store(received, store.backend, encode_conf_state(recovered.conf_state), members, fs)
+        progress = SnapshotProgress(index, monotonic, logger)
+        replace_store(received, store.backend, encode_conf_state(recovered.conf_state), members, fs, progress)
     except (BoltError, MalformedMember, OSError) as error:
         if isinstance(error, OSError) and error.errno in DISK_FULL_ERRNOS:
             raise BootstrapError(

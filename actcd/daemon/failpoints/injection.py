@@ -18,6 +18,7 @@ from actcd.actors.raft.actor import RaftActor
 from actcd.actors.wal.actor import WalActor
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS
 from actcd.core.mvcc.upkeep.compaction import FINISHED, SCHEDULED
+from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.core.raft.messages import EntryType, MessageType
 
 if TYPE_CHECKING:
@@ -145,10 +146,10 @@ class FailpointBackend(ObjectProxy):
         found: Batch = made
         return found
 
-    def clear(self) -> None:
+    def clear(self, progress: ReportProgress = ignore_progress) -> None:
         """Remove all data, between the failpoints of the installation."""
         self._points.hit("installBeforeWrite")
-        self._inner.clear()
+        self._inner.clear(progress)
         self._points.hit("installAfterWrite")
 
     def write(self, changes: Iterable[tuple[bytes, bytes | None]], *, sync: bool = False) -> None:

@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.apply.background_compaction import CompactionRate
 from actcd.actors.apply.snapshot_trigger import SnapshotPolicy
+from actcd.actors.snapshot_progress import SnapshotProgress
 from actcd.actors.wal.actor import WalActor
 from actcd.core.apply.conf_state import encode_conf_state
 from actcd.core.membership import v2store
+from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.storage.received_snapshot import discard_received, replace_store, snapshot_path
 
 if TYPE_CHECKING:
@@ -32,17 +34,24 @@ class StorageActors(NamedTuple):
     exporter: Address[Work]
 
 
-def take_snapshot(booted: BootstrappedServer, snapshot: Snapshot) -> None:
+def take_snapshot(booted: BootstrappedServer, snapshot: Snapshot, progress: ReportProgress = ignore_progress) -> None:
     """Replace the store by *snapshot*, whose file was received before."""
     metadata = snapshot.metadata
     received = snapshot_path(booted.snap_folder, metadata.index)
     conf_state = encode_conf_state(metadata.conf_state)
-    replace_store(received, booted.applier.store.backend, conf_state, v2store.members_in(snapshot.data), booted.fs)
+    members = v2store.members_in(snapshot.data)
+    replace_store(received, booted.applier.store.backend, conf_state, members, booted.fs, progress)
 
 
 def spawn_storage(wiring: Wiring) -> StorageActors:
     """Spawn WalActor, ApplyActor and their workers."""
     config, booted, env = wiring.config, wiring.booted, wiring.env
+    apply_logger = env.log_of("apply")
+    clock_s = env.clock.monotonic_s
+
+    def install(snapshot: Snapshot) -> None:
+        take_snapshot(booted, snapshot, SnapshotProgress(snapshot.metadata.index, clock_s, apply_logger))
+
     janitor = wiring.worker()
     wal = wiring.spawn(
         WalActor,
@@ -68,11 +77,11 @@ def spawn_storage(wiring: Wiring) -> StorageActors:
         writer=wiring.worker(),
         later=env.ticker.after,
         clock=env.clock,
-        replace_store=partial(take_snapshot, booted),
+        replace_store=install,
         discard_received=partial(discard_received, booted.snap_folder, fs=booted.fs),
         snapshot=SnapshotPolicy(config.member.snapshot_count, booted.snapshot_index, booted.unsaved_bytes),
         slow_apply_s=features.warning_apply_duration_s,
         compaction=CompactionRate(features.compaction_batch_limit, features.compaction_sleep_interval_s),
-        logger=env.log_of("apply"),
+        logger=apply_logger,
     )
     return StorageActors(wal, apply, worker, exporter)

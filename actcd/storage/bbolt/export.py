@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.key_encoding import Bucket, after
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
+from actcd.core.progress import ReportProgress, ignore_progress
+from actcd.core.steps import size_of
 from actcd.core.version import storage_version
 from actcd.files.streams import new_file
 from actcd.storage.bbolt.builder import BoltBuilder, Unwritable
@@ -28,10 +30,20 @@ _PAUSES_PER_STEP: Final = 16
 """Pauses of the dry run in one call of Export.prepare(), which then takes a few milliseconds."""
 
 
-def export(view: View, path: Path, *, with_hash: bool = False) -> int:
+def export(view: View, path: Path, *, with_hash: bool = False, progress: ReportProgress = ignore_progress) -> int:
     """Durably write *view* to a new file at *path*, and return its size in bytes. Raises OSError or Unwritable."""
     with new_file(path) as file:
-        return write_buckets(file, _buckets(view), with_hash=with_hash)
+        buckets = dict(_buckets(view))
+        buckets[KEY_BUCKET] = _reported(buckets[KEY_BUCKET], view.revisions_bytes(), progress)
+        return write_buckets(file, buckets.items(), with_hash=with_hash, progress=progress)
+
+
+def _reported(lists: Iterator[list[bytes]], total_bytes: int, progress: ReportProgress) -> Iterator[list[bytes]]:
+    written_bytes = 0
+    for parts in lists:
+        yield parts
+        written_bytes += size_of(parts)
+        progress("bytes written", written_bytes, total_bytes)
 
 
 class Export:

@@ -14,7 +14,8 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, Bucket
-from actcd.core.mvcc.upkeep.rebuild import BATCH_SIZE_BYTES, rebuild
+from actcd.core.mvcc.upkeep.rebuild import Derivation, batches
+from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.core.wire.varint import read_varint
 from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.export import KEY_BUCKET
@@ -63,51 +64,37 @@ def no_changes() -> Changes:
 def import_into(
     path: Path,
     backend: Backend,
-    progress: Callable[[str, int], None] | None = None,
+    progress: ReportProgress = ignore_progress,
     last: Callable[[], Changes] = no_changes,
     fs: FileSystem = DISK,
     hash_check: HashCheck = HashCheck.IF_PRESENT,
 ) -> Imported:
     """Durably fill the empty *backend* from the bbolt file at *path*, so that Store.open() can be called.
 
-    *progress* is called at intervals with the kind and number of items written so far. *last* is called when everything
-    else is written, and returns changes to the file's contents. They are written together with the applied index, so
-    that the store is never complete without them. Raises BoltError or OSError, after which the backend is incomplete.
+    *last* is called when everything else is written, and returns changes to the file's contents. They are written
+    together with the applied index, so that the store is never complete without them. Raises BoltError or OSError,
+    after which the backend is incomplete.
     """
-    tell = progress or (lambda _what, _count: None)
+    derivation = Derivation(backend)
     applied: list[tuple[bytes, bytes | None]] = []
-    with BoltFile(path, fs, hash_check) as file:
+    with BoltFile(path, fs, hash_check, progress, "bytes imported") as file:
         if KEY_BUCKET not in file.buckets:
             raise NotAStore(f"{path} is not a database of etcd: it has no bucket 'key'")
         record_count = 0
-        for batch in _batches(_records(file, path)):
+        for batch in batches(_records(file, path)):
             backend.write(batch)
+            derivation.add(batch)
             record_count += len(batch)
-            tell("records", record_count)
         for name in file.buckets:
             if name in _KNOWN:
-                for batch in _batches(_bucket_items(file, path, _KNOWN[name])):
+                for batch in batches(_bucket_items(file, path, _KNOWN[name])):
                     applied += [item for item in batch if item[0] == APPLIED_INDEX]
                     backend.write([item for item in batch if item[0] != APPLIED_INDEX])
         unknown = tuple(name.decode(errors="replace") for name in file.buckets if name not in {*_KNOWN, KEY_BUCKET})
-    for what, count in rebuild(backend):
-        tell(what, count)
+    derivation.finish()
     backend.sync()
     backend.write([*applied, *last()], sync=True)
     return Imported(record_count, unknown)
-
-
-def _batches(items: Iterable[tuple[bytes, bytes]]) -> Iterable[list[tuple[bytes, bytes | None]]]:
-    batch: list[tuple[bytes, bytes | None]] = []
-    size_bytes = 0
-    for item in items:
-        batch.append(item)
-        size_bytes += len(item[0]) + len(item[1])
-        if size_bytes > BATCH_SIZE_BYTES:
-            yield batch
-            batch = []
-            size_bytes = 0
-    yield batch
 
 
 def _records(file: BoltFile, path: Path) -> Iterable[tuple[bytes, bytes]]:

@@ -13,6 +13,7 @@ from enum import Enum, auto
 from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple, Self
 
+from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.files.checksums import Checksums
 from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.pages import (
@@ -57,6 +58,8 @@ class HashCheck(Enum):
     REQUIRED = auto()
     IF_PRESENT = auto()
     SKIPPED = auto()
+    UNLESS_CHECKSUMS = auto()
+    """Like IF_PRESENT, but if a table of checksums precedes the hash, that verifies the reads instead."""
 
 
 class _Bucket(NamedTuple):
@@ -80,9 +83,22 @@ class BoltFile:
     Used by one thread at a time; a context manager.
     """
 
-    def __init__(self, path: Path, fs: FileSystem = DISK, hash_check: HashCheck = HashCheck.IF_PRESENT) -> None:
-        """Open *path*, and read its list of buckets. Raises BoltCorrupt, BadTrailer or OSError."""
+    def __init__(
+        self,
+        path: Path,
+        fs: FileSystem = DISK,
+        hash_check: HashCheck = HashCheck.IF_PRESENT,
+        progress: ReportProgress = ignore_progress,
+        stage: str = "bytes read",
+    ) -> None:
+        """Open *path*, and read its list of buckets. Raises BoltCorrupt, BadTrailer or OSError.
+
+        *progress* gets the check of the hash, and then the reading of the pages as *stage*.
+        """
         self._path = path
+        self._progress = progress
+        self._stage = stage
+        self._visited_bytes = 0
         self._file: File | None = fs.open_to_read(path)
         try:
             size_bytes = self._file.size()
@@ -90,8 +106,11 @@ class BoltFile:
             """Size of the trailer after the database."""
             self._size_bytes = size_bytes - self.trailer_size_bytes
             self._read_at = self._file.read_at
-            if hash_check is HashCheck.REQUIRED or (hash_check is HashCheck.IF_PRESENT and self.trailer_size_bytes):
-                self._read_at = self._check_hash(self._file).read_at
+            if hash_check is HashCheck.REQUIRED or (hash_check is not HashCheck.SKIPPED and self.trailer_size_bytes):
+                checksums = Checksums(self._file, path)
+                if hash_check is not HashCheck.UNLESS_CHECKSUMS or not checksums.load_table(self._size_bytes):
+                    self._check_hash(self._file, checksums)
+                self._read_at = checksums.read_at
             self.meta = self._read_meta()
             self._visited = bytearray(self.meta.page_count)
             self._read_once: set[bytes] = set()
@@ -118,23 +137,24 @@ class BoltFile:
         assert self._file is not None, "closed"
         return self._read_at(at, size)
 
-    def _check_hash(self, file: File) -> Checksums:
+    def _check_hash(self, file: File, checksums: Checksums) -> None:
+        """Compare the hash, and add the hashed bytes to *checksums*."""
         path, end = self._path, self._size_bytes
         if not self.trailer_size_bytes:
             raise BadTrailer(
                 f"{path} has no hash at its end: expected a size of {TRAILER_SIZE_BYTES} modulo {SECTOR_SIZE_BYTES}, "
                 f"found {end} bytes. A file copied from a data directory has none: use --skip-hash-check"
             )
-        digest, checksums = sha256(), Checksums(file, path)
+        digest = sha256()
         for at in range(0, end, _HASHED_BYTES_AT_ONCE):
             digest.update(data := file.read_at(at, min(end - at, _HASHED_BYTES_AT_ONCE)))
             checksums.add(data)
+            self._progress("bytes hashed", checksums.size_bytes, end)
         if digest.digest() != (stored := file.read_at(end, TRAILER_SIZE_BYTES)):
             raise BadTrailer(
                 f"{path} is damaged: expected sha256 {stored.hex()}, as its last {TRAILER_SIZE_BYTES} bytes say, found "
                 f"{digest.hexdigest()}"
             )
-        return checksums
 
     @property
     def size_bytes(self) -> int:
@@ -248,6 +268,8 @@ class BoltFile:
         while waiting:
             number, named_at = waiting.pop()
             page = self._page(number, named_at)
+            self._visited_bytes += len(page.content)
+            self._progress(self._stage, self._visited_bytes, self.size_bytes)
             if page.flags == LEAF_PAGE:
                 yield page
             else:

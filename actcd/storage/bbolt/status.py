@@ -11,24 +11,20 @@ from typing import TYPE_CHECKING, NamedTuple
 import google_crc32c
 
 from actcd.core.mvcc.record import key_of
+from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.core.version import STORAGE_VERSION
 from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.export import KEY_BUCKET
 from actcd.storage.bbolt.load import NotAStore, record_fault
-from actcd.storage.bbolt.reader import BoltFile
+from actcd.storage.bbolt.reader import BoltFile, HashCheck
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
     from pathlib import Path
 
     from actcd.files.filesystem import FileSystem
 
 _HASHED_AT_ONCE = 1000
 _REVISION_SIZE_BYTES = 17
-
-
-def _say_nothing(_what: str, _count: int, _total: int) -> None:
-    """Ignore the progress."""
 
 
 class Status(NamedTuple):
@@ -43,25 +39,19 @@ class Status(NamedTuple):
     """The layout version, which snapshots contain since etcd 3.6; empty in older ones."""
 
 
-def read_status(path: Path, progress: Callable[[str, int, int], None] = _say_nothing, fs: FileSystem = DISK) -> Status:
-    """Read the whole file at *path*, and verify its trailer if there is one. Raises BoltError or OSError.
-
-    *progress* is called at intervals with the unit, the number of bytes read so far, and the total.
-    """
-    crc = revision = read_bytes = 0
+def read_status(path: Path, progress: ReportProgress = ignore_progress, fs: FileSystem = DISK) -> Status:
+    """Read the whole file at *path*, and verify its trailer if there is one. Raises BoltError or OSError."""
+    crc = revision = 0
     version = b""
     live: set[bytes] = set()
-    with BoltFile(path, fs) as file:
+    with BoltFile(path, fs, progress=progress) as file:
         for name in file.buckets:
             pieces = [name]
             for key, value, at in file.located_items(name):
                 pieces += (key, value)
                 if len(pieces) > _HASHED_AT_ONCE:
-                    joined = b"".join(pieces)
-                    crc = google_crc32c.extend(crc, joined)
+                    crc = google_crc32c.extend(crc, b"".join(pieces))
                     pieces.clear()
-                    read_bytes += len(joined)
-                    progress("bytes", read_bytes, file.size_bytes)
                 if name == KEY_BUCKET:
                     _check_record(path, key, value, at)
                     revision = int.from_bytes(key[:8], "big")
@@ -72,9 +62,9 @@ def read_status(path: Path, progress: Callable[[str, int, int], None] = _say_not
         return Status(crc, revision, len(live), file.size_bytes, version.decode(errors="replace"))
 
 
-def verify(path: Path, fs: FileSystem = DISK) -> None:
-    """Make the checks of read_status(), without keeping all keys in memory. Raises BoltError or OSError."""
-    with BoltFile(path, fs) as file:
+def verify_received(path: Path, fs: FileSystem, progress: ReportProgress) -> None:
+    """Check the tree and the records of a snapshot from another member. Raises BoltError or OSError."""
+    with BoltFile(path, fs, HashCheck.UNLESS_CHECKSUMS, progress, "bytes checked") as file:
         for name in file.buckets:
             for key, value, at in file.located_items(name):
                 if name == KEY_BUCKET:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import google_crc32c
 
+from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.files.checksums import changed_on_disk
 from actcd.storage.bbolt.builder import HEAD_PAGES_COUNT, BoltBuilder
 from actcd.storage.bbolt.pages import PAGE_SIZE_BYTES
@@ -23,10 +24,12 @@ def write_buckets(
     page_size_bytes: int = PAGE_SIZE_BYTES,
     *,
     with_hash: bool = False,
+    progress: ReportProgress = ignore_progress,
 ) -> int:
     """Write *buckets*, each as the arguments of BoltBuilder.bucket(), to the empty *file*.
 
-    *with_hash* appends the SHA-256 of a snapshot. Return the size in bytes. Raises OSError or Unwritable.
+    *with_hash* appends the SHA-256 of a snapshot, whose calculation is reported to *progress*. Return the size in
+    bytes. Raises OSError or Unwritable.
     """
     builder, checksum = BoltBuilder(page_size_bytes), 0
     file.seek(HEAD_PAGES_COUNT * page_size_bytes)
@@ -35,7 +38,7 @@ def write_buckets(
         checksum = google_crc32c.extend(checksum, piece)
     file.seek(0)
     file.write(builder.head())
-    trailer_bytes = file.write(_hash(builder.head(), file, checksum)) if with_hash else 0
+    trailer_bytes = file.write(_hash(builder, file, checksum, progress)) if with_hash else 0
     file.flush()
     return builder.size_bytes + trailer_bytes
 
@@ -46,12 +49,13 @@ def _pieces(builder: BoltBuilder, buckets: Iterable[tuple[bytes, Iterable[list[b
     yield builder.finish()
 
 
-def _hash(head: bytes, rest: BinaryIO, written_checksum: int) -> bytes:
+def _hash(builder: BoltBuilder, rest: BinaryIO, written_checksum: int, progress: ReportProgress) -> bytes:
     """Return the SHA-256 of the file. It must not vouch for other bytes than were written."""
-    digest, checksum = sha256(head), 0
+    digest, checksum = sha256(builder.head()), 0
     while data := rest.read(_READ_BYTES):
         digest.update(data)
         checksum = google_crc32c.extend(checksum, data)
+        progress("bytes hashed", rest.tell(), builder.size_bytes)
     if checksum != written_checksum:
         raise changed_on_disk(rest.name)
     return digest.digest()

@@ -231,6 +231,16 @@ def test_progress_is_shown_on_a_terminal_only(is_terminal: bool) -> None:
     assert terminal.text == ("\r\x1b[K500 records, 1,000/s\r\x1b[K" if is_terminal else "")
 
 
+def test_short_stages_do_not_postpone_the_progress() -> None:
+    now_s = [0.0]
+    terminal = FakeTerminal(is_terminal=True)
+    progress = Progress(terminal, lambda: now_s[0])
+    for stage in ("bytes copied", "bytes hashed"):
+        now_s[0] += QUIET_S / 2
+        progress(stage, 500)
+    assert "500 B hashed" in terminal.text
+
+
 def test_a_known_end_has_a_bar() -> None:
     """The line shows the progress, the speed and the remaining time."""
     assert progress_line("bytes", 250_000, 1_000_000, 0.5) == (

@@ -4,17 +4,23 @@ from __future__ import annotations
 
 import errno
 import sys
+from itertools import count
 from pathlib import Path
 
 import pytest
+import structlog
+from structlog.testing import capture_logs
 
+from actcd.actors.snapshot_progress import EVERY_S, SnapshotProgress
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.types import MemberId
 from actcd.storage.bbolt.export import export
+from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.pages import BoltError
+from actcd.storage.bbolt.reader import HashCheck
 from actcd.storage.received_snapshot import (
     FREE_BYTES_MIN,
     LOOK_EVERY_BYTES,
@@ -146,3 +152,50 @@ def test_a_transfer_that_breaks_off_leaves_nothing(tmp_path: Path) -> None:
     file.write(b"half")
     file.discard()
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_snapshot_is_hashed_only_while_it_arrives(tmp_path, monkeypatch):
+    monkeypatch.setattr("actcd.storage.bbolt.reader.sha256", lambda: pytest.fail("hashed again"))
+    backend = MemoryBackend()
+    replace_store(received(store_with(a="1"), tmp_path, 8), backend, b"{}")
+    assert live(backend) == {b"a"}
+
+
+def test_a_received_file_is_an_ordinary_snapshot(tmp_path):
+    """An earlier release can complete its installation."""
+    backend = MemoryBackend()
+    import_into(received(store_with(a="1"), tmp_path, 8), backend, hash_check=HashCheck.REQUIRED)
+    assert live(backend) == {b"a"}
+
+
+@pytest.mark.parametrize(
+    "table_at", [None, -544, -52, -44, -37, -36], ids=["intact", "sum", "mark", "size", "huge size", "crc"]
+)
+def test_a_value_that_changes_after_its_arrival_is_not_installed(tmp_path, table_at):
+    """That holds also if the table of checksums is damaged."""
+    path = received(store_with(a="right"), tmp_path, 8)
+    content = bytearray(path.read_bytes().replace(b"right", b"wrong"))
+    if table_at is not None:
+        content[table_at] ^= 1
+    path.write_bytes(content)
+    backend = MemoryBackend()
+    with pytest.raises(OSError if table_at is None else BoltError, match=path.name):
+        replace_store(path, backend, b"{}")
+    assert Store.open(backend).applied_index == 0
+
+
+def test_each_stage_is_logged_with_its_total_but_not_each_report(tmp_path):
+    size_bytes = export(store_with(**{str(key): "x" * 100_000 for key in range(60)}).view(), tmp_path / "sent")
+    seconds = count()
+    with capture_logs() as lines:
+        progress = SnapshotProgress(9, seconds.__next__, structlog.get_logger())
+        file = SnapshotFile(tmp_path, 9, 1, progress=progress)
+        with (tmp_path / "sent").open("rb") as sent:
+            file.write(sent.read(20))
+            while piece := sent.read(50_000):
+                file.write(piece)
+        file.keep()
+        replace_store(snapshot_path(tmp_path, 9), MemoryBackend(), b"{}", progress=progress)
+    assert {line["stage"] for line in lines} == {"bytes received", "bytes checked", "bytes imported"}
+    assert all(0 < line["done"] <= line["total"] == size_bytes for line in lines)
+    assert len(lines) <= next(seconds) / EVERY_S

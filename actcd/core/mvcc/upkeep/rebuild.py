@@ -38,28 +38,26 @@ REBUILD_MARK = LAYOUT + b"doubted"
 """A row with this key marks the derived rows as invalid, so that the next start derives them again."""
 
 
-def rebuild(backend: Backend) -> Iterator[tuple[str, int]]:
-    """Write the derived rows of *backend*.
+def rebuild(backend: Backend) -> None:
+    """Write the derived rows of *backend*, which must not contain any yet."""
+    derivation = Derivation(backend)
+    for records in batches(backend.scan(record_start(0), after(RECORDS))):
+        derivation.add(records)
+    derivation.finish()
 
-    Yields the name of the phase and the number of processed items at intervals.
 
-    The backend must not contain derived rows yet.
-    """
-    derived = _Derivation(backend)
-    count = 0
-    for at, kv in backend.scan(record_start(0), after(RECORDS)):
-        allow_switch()
-        derived.show(at, kv)
-        count += 1
-        if len(derived.rows) >= ROWS_PER_BATCH:
-            backend.write(derived.rows.items())
-            derived.rows = {}
-            yield "keys", count
-    backend.write(derived.rows.items())
-    leased = iter(derived.leased.items())
-    while batch := [(attached_key(lease, key), b"") for key, lease in islice(leased, ROWS_PER_BATCH)]:
-        backend.write(batch)
-    yield "keys", count
+def batches(items: Iterable[tuple[bytes, bytes]]) -> Iterator[list[tuple[bytes, bytes]]]:
+    """Yield *items* in lists for one write each."""
+    batch: list[tuple[bytes, bytes]] = []
+    size_bytes = 0
+    for item in items:
+        batch.append(item)
+        size_bytes += len(item[0]) + len(item[1])
+        if size_bytes > BATCH_SIZE_BYTES:
+            yield batch
+            batch = []
+            size_bytes = 0
+    yield batch
 
 
 def delete_in_batches(backend: Backend, keys: Iterable[bytes]) -> None:
@@ -78,39 +76,49 @@ def rebuild_in_place(backend: Backend) -> None:
     """Durably replace the derived rows by new ones. This takes long."""
     for prefix in (HISTORY, CURRENT, ATTACHED):
         delete_in_batches(backend, backend.scan_keys(prefix, after(prefix)))
-    for _ in rebuild(backend):
-        pass
+    rebuild(backend)
     backend.sync()
     backend.write([(REBUILD_MARK, None)], sync=True)
 
 
-class _Derivation:
+class Derivation:
     """Derives rows from the records, which must be passed in order."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
-        self.rows: dict[bytes, bytes | None] = {}
-        """Rows that are not written yet."""
-        self.leased: dict[bytes, int] = {}
+        self._leased: dict[bytes, int] = {}
         """Live keys that have a lease."""
 
-    def show(self, at: bytes, kv: bytes) -> None:
-        """Process the next record."""
+    def add(self, records: list[tuple[bytes, bytes]]) -> None:
+        """Write the rows of the next *records*, which the backend contains."""
+        rows: dict[bytes, bytes | None] = {}
+        for at, kv in records:
+            allow_switch()
+            self._derive(at, kv, rows)
+        self._backend.write([(key, rows[key]) for key in sorted(rows)])  # LevelDB inserts sorted rows faster
+
+    def finish(self) -> None:
+        """Attach the live keys to their leases."""
+        leased = iter(self._leased.items())
+        while batch := [(attached_key(lease, key), b"") for key, lease in islice(leased, ROWS_PER_BATCH)]:
+            self._backend.write(batch)
+
+    def _derive(self, at: bytes, kv: bytes, rows: dict[bytes, bytes | None]) -> None:
         main, sub, tombstone = record_revision(at)
         key = key_of(kv)
         _, version, lease = (b"", 0, 0) if tombstone or not kv else succession(kv, key)
         live_key = CURRENT + key
         if version == 1:
             before = None
-        elif live_key in self.rows:
-            before = self.rows[live_key]
+        elif live_key in rows:
+            before = rows[live_key]
         else:
             before = self._backend.get(live_key)
         if before is not None:
-            self.rows[history_key(key, *revision_of_row(before))] = b""
+            rows[history_key(key, *revision_of_row(before))] = b""
         if tombstone:
-            self.rows[history_key(key, main, sub)] = TOMBSTONE
-        self.rows[live_key] = None if tombstone else self._backend.live_row(at)
-        self.leased.pop(key, None)
+            rows[history_key(key, main, sub)] = TOMBSTONE
+        rows[live_key] = None if tombstone else self._backend.live_row(at)
+        self._leased.pop(key, None)
         if lease:
-            self.leased[key] = lease
+            self._leased[key] = lease
