@@ -7,7 +7,6 @@ x-member: &member
   environment:
     ETCD_CONFIG_FILE: /etc/actcd/actcd.yaml
   read_only: true
-  tmpfs: [/tmp]
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   stop_grace_period: 30s
@@ -26,19 +25,23 @@ services:
     <<: *member
     hostname: a
     ports: ["127.0.0.1:2379:2379"]
-    volumes: [*config, "data-a:/var/lib/actcd"]
+    volumes: [*config, "data-a:/var/lib/actcd", "tmp-a:/tmp"]
   b:
     <<: *member
     hostname: b
     ports: ["127.0.0.1:22379:2379"]
-    volumes: [*config, "data-b:/var/lib/actcd"]
+    volumes: [*config, "data-b:/var/lib/actcd", "tmp-b:/tmp"]
   c:
     <<: *member
     hostname: c
     ports: ["127.0.0.1:32379:2379"]
-    volumes: [*config, "data-c:/var/lib/actcd"]
+    volumes: [*config, "data-c:/var/lib/actcd", "tmp-c:/tmp"]
 
 volumes:
   data-a:
   data-b:
   data-c:
+  # Not tmpfs, which is memory: an archive's writer needs room for two copies of the store.
+  tmp-a:
+  tmp-b:
+  tmp-c:

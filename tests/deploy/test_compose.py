@@ -20,7 +20,7 @@ def test_the_services_found_a_cluster_and_replace_a_lost_volume(network, tmp_pat
         run("docker-compose", "-f", ROOT / "deploy/compose/compose.yaml", "config", "--format=json").stdout
     )
     services, machines = project["services"], {}
-    assert len(project["volumes"]) == len(services) == 3
+    assert len(project["volumes"]) == 2 * len(services) == 6
 
     def is_healthy(name):
         return machines[name].execute(*services[name]["healthcheck"]["test"][1:], check=False).returncode == 0
@@ -35,8 +35,7 @@ def test_the_services_found_a_cluster_and_replace_a_lost_volume(network, tmp_pat
             assert (ROOT / "Containerfile").samefile("{context}/{dockerfile}".format(**service["build"]))
             machine = stack.enter_context(closing(Machine(network, service["hostname"], tmp_path / f"{name}.log")))
             machine.environment = {**IMAGE_ENVIRONMENT, **service["environment"]}
-            scratch = [{"source": f"tmp-{name}", "target": target} for target in service["tmpfs"]]
-            for volume in [*service["volumes"], *scratch]:
+            for volume in service["volumes"]:
                 (tmp_path / volume["source"]).mkdir(exist_ok=True)  # the source of a bind is absolute
                 machine.mounts.append((tmp_path / volume["source"], volume["target"], volume.get("read_only")))
             machines[name] = machine

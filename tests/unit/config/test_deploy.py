@@ -75,7 +75,12 @@ def test_alerts_name_existing_metrics_of_their_own_job(file):
 
 def test_the_unit_lets_a_member_write_to_the_paths_of_the_manual():
     unit = dict(re.findall(r"^(\w+)=-?(.*)", (ROOT / "config/systemd/actcd.service").read_text(), re.MULTILINE))
-    roots = {"StateDirectory": "/var/lib", "LogsDirectory": "/var/log", "RuntimeDirectory": "/run"}
+    roots = {
+        "StateDirectory": "/var/lib",
+        "LogsDirectory": "/var/log",
+        "RuntimeDirectory": "/run",
+        "CacheDirectory": "/var/cache",
+    }
     writable = [unit["ReadWritePaths"], *(f"{root}/{unit[key]}" for key, root in roots.items())]
     manual = "".join(page.read_text() for page in (ROOT / "docs").glob("*.md"))
     paths = set(
@@ -84,3 +89,13 @@ def test_the_unit_lets_a_member_write_to_the_paths_of_the_manual():
     assert {"/var/log/actcd/audit.jsonl", "/run/actcd/client", "/backup/etcd", "/backup/actcd"} <= paths
     assert [path for path in paths if not any(map(Path(path).is_relative_to, writable))] == []
     assert f"`{unit['EnvironmentFile']}`" in manual
+
+
+def test_temporary_files_are_on_a_disk():
+    """Those of an archive's writer are as large as the store."""
+    unit = (ROOT / "config/systemd/actcd.service").read_text().splitlines()
+    assert {"CacheDirectory=actcd", "Environment=TMPDIR=/var/cache/actcd"} <= set(unit)
+    compose = yaml.safe_load((ROOT / "deploy/compose/compose.yaml").read_text())
+    for name, service in compose["services"].items():
+        assert f"tmp-{name}:/tmp" in service["volumes"]
+    assert "- name: tmp\n    emptyDir: {}\n" in (CHART / "templates/_pod.tpl").read_text()
