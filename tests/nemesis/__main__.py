@@ -23,6 +23,7 @@ from actcd.testing.history.revisions import Failure
 from tests.e2e.grpc_proxies import proxy_of
 from tests.e2e.harness import Program, actcd, real_etcd
 from tests.e2e.releases import RELEASES, etcd
+from tests.e2e.upgrades.released import PREVIOUS, release
 from tests.nemesis.run import run
 
 if TYPE_CHECKING:
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
 PROGRAMS: dict[str, Callable[[], Program]] = {
     "actcd": actcd,
     "etcd": real_etcd,
+    "previous": partial(release, PREVIOUS),
     **{f"etcd-{each}": partial(etcd, each) for each in RELEASES},
 }
 SIZES = (3, 3, 5)
@@ -58,12 +60,20 @@ def main() -> int:
         def say(text: str, began_s: float = began_s) -> None:
             print(f"  {time.monotonic() - began_s:7.2f} {text}", flush=True)
 
-        print(f"seed {seed}: {', '.join(named)} in {directory}", flush=True)
+        is_full = seed % 4 >= 2  # half of the runs, with and without authentication
+        print(f"seed {seed}: {', '.join(named)}{', nearly full,' if is_full else ''} in {directory}", flush=True)
         programs = [PROGRAMS[name]() for name in named]
         try:
             has_auth = bool(proxy and seed % 2)
             verdict = run(
-                directory, programs=programs, seed=seed, seconds=seconds, say=say, proxy=proxy, has_auth=has_auth
+                directory,
+                programs=programs,
+                seed=seed,
+                seconds=seconds,
+                say=say,
+                proxy=proxy,
+                has_auth=has_auth,
+                is_full=is_full,
             )
             print(verdict, flush=True)
         except (Exception, Failure, BaseExceptionGroup):  # noqa: BLE001 - reported

@@ -16,6 +16,7 @@ from actcd.proto.rpc_pb2 import MoveLeaderRequest
 from tests.e2e.client import connect
 from tests.e2e.cluster import BEHIND_ENTRIES, lengthen_log
 from tests.e2e.failpoints import set_point
+from tests.e2e.full_stores import SLOW_INSTALLATION
 from tests.e2e.harness import reserve_port, wait_for
 
 if TYPE_CHECKING:
@@ -83,6 +84,7 @@ class Nemesis:
             self._delay,
             self._move_leader,
             self._kill_while_installing,
+            self._return_by_snapshot,
             self._stall_store,
             *(() if disk is None else (self._fill_disk,)),
         )
@@ -145,12 +147,23 @@ class Nemesis:
         self._workload.lives[victim.name] = self._workload.lives.get(victim.name, 0) + 1
         victim.kill()
 
-    def _kill_while_installing(self) -> None:
-        """Let a member fall behind, and kill it repeatedly while it loads the leader's snapshot."""
+    def _leave_one_behind(self) -> MemberProcess:
         victim = self._any()
         self._say(f"kill -9 {victim.name}, and let it fall behind")
         self._end_life(victim)
         lengthen_log(self._random.choice(self._others(victim)), BEHIND_ENTRIES)
+        return victim
+
+    def _return_by_snapshot(self) -> None:
+        """Let a member fall behind, and install the leader's snapshot slowly, while it still has its old store."""
+        victim = self._leave_one_behind()
+        victim.environment = SLOW_INSTALLATION
+        self._cluster.restart(victim)
+        victim.environment = {}
+
+    def _kill_while_installing(self) -> None:
+        """Let a member fall behind, and kill it repeatedly while it loads the leader's snapshot."""
+        victim = self._leave_one_behind()
         for _ in range(self._random.randint(1, DEATHS_MAX)):
             point = self._random.choice(INSTALLING)
             terms = f"{self._random.randrange(WRITES_MAX)}*off->panic" if point.endswith("Write") else "panic"

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from actcd import Client
+from actcd.testing.history.real_time import Asked
 from actcd.testing.history.revisions import Failure
+from tests.e2e import full_stores
 from tests.e2e.cluster import Cluster
 from tests.e2e.grpc_proxies import proxying
 from tests.nemesis.clients import Workload, WorkloadClient
@@ -16,6 +20,7 @@ from tests.nemesis.faults import Nemesis
 from tests.nemesis.proxies import ProxyNemesis
 from tests.nemesis.tokens import as_root, enable_auth, jwt_settings
 from tests.nemesis.watchers import Watcher
+from tests.sim import operations
 from tests.sim.history import check_history
 
 if TYPE_CHECKING:
@@ -53,8 +58,16 @@ def run(
     say: Callable[[str], None],
     proxy: Program | None = None,
     has_auth: bool = False,
+    is_full: bool = False,
 ) -> Verdict:
-    """Run a cluster of *programs* under faults for *seconds*, then check everything; raises Failure."""
+    """Run a cluster of *programs* under faults for *seconds*, then check everything; raises Failure.
+
+    With *is_full*, the store is near its quota, and the members start with a shell's limit of open files.
+    """
+    settings = SETTINGS | (jwt_settings(directory) if has_auth else {})
+    if is_full:
+        settings |= full_stores.QUOTA
+        programs = [full_stores.in_shell(program) for program in programs]
     with ExitStack() as stack:
         disk: SmallDisk | None = None
         try:
@@ -62,20 +75,35 @@ def run(
             stack.callback(disk.close)
         except OSError as error:
             say(f"no disk will be filled, because this machine permits no mount: {error}")
-        cluster = Cluster(
-            directory, programs=programs, settings=SETTINGS | (jwt_settings(directory) if has_auth else {})
-        )
+        cluster = Cluster(directory, programs=programs, settings=settings)
         stack.callback(cluster.close)
         cluster.found(len(programs))
         for member in cluster.members:
             assert cluster.member_id(member), f"{member.name} does not tell its id"
+        stack.callback(full_stores.expect_no_alarm, cluster.members)  # also if the alarm has caused another failure
         workload = Workload(seed, cluster.members, THINK_S)
+        if is_full:
+            _fill(workload)
         if has_auth:
             enable_auth(cluster)
             workload.metadata = as_root
         if proxy is not None:
             workload.proxy = stack.enter_context(proxying(proxy, directory / "proxy", cluster.members))
-        return asyncio.run(_run(cluster, disk, workload, seconds, say))
+        verdict = asyncio.run(_run(cluster, disk, workload, seconds, say))
+        if is_full:
+            ours = [member for member in cluster.members if member.program.name == "actcd"]
+            full_stores.expect_nearly_full([member.metric("etcd_mvcc_db_total_size_in_bytes") for member in ours])
+        return verdict
+
+
+def _fill(workload: Workload) -> None:
+    """Put the ballast, and add its puts to the history."""
+    began_s = time.monotonic()
+    with Client(workload.members[0].endpoint, timeout=SETTLE_S) as client:
+        ballast = full_stores.fill(client)
+    for key, value in ballast.items():
+        put = operations.put(workload.truth, key.encode(), value)
+        workload.history.append(Asked("ballast", "any member", put, began_s, time.monotonic()))
 
 
 async def _run(

@@ -6,6 +6,7 @@ import shlex
 import threading
 import time
 import warnings
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from datetime import UTC, datetime
 from itertools import count
@@ -15,6 +16,8 @@ import pytest
 
 from actcd.archive import Archive, ArchiveError
 from actcd.client.errors import EtcdError
+from tests.e2e import full_stores
+from tests.e2e.cluster import BEHIND_ENTRIES
 from tests.e2e.harness import actcd, wait_for
 from tests.e2e.life.site import PATIENCE_S, Site, firing
 from tests.e2e.upgrades.released import PREVIOUS, release
@@ -33,10 +36,14 @@ def until(condition, what):
     wait_for(lambda: condition() or time.sleep(0.5), PATIENCE_S, what)
 
 
+def _ballast_in(items):
+    return {each.key: each.value for each in items if each.key.startswith(full_stores.BALLAST)}
+
+
 class Life(ExitStack):
     """One client writes and watches from the founding on, and is never created again."""
 
-    def __init__(self, folder, seed):
+    def __init__(self, folder, seed, *, is_full=False):
         super().__init__()
         # The status runs in this process. Its loop can end before asyncio has closed a TLS connection.
         self.enter_context(warnings.catch_warnings())
@@ -44,26 +51,32 @@ class Life(ExitStack):
         self.callback(gc.collect)
         self.chance, self.numbers = random.Random(seed), count()
         self.restores_on_start = self.chance.random() < 0.5
-        self.site = self.enter_context(Site(folder, restores_on_start=self.restores_on_start))
+        self.site = self.enter_context(Site(folder, restores_on_start=self.restores_on_start, is_full=is_full))
         self.seats = self.site.seats("production", "abcde")
         self.written, self.days, self.moments, self.revision = set(), set(), [], 0
+        self.ballast = {}
 
     def choose(self, event_count):
         events = [self.lose_a_disk, self.lose_the_majority, self.lose_all_disks, self.restore_a_moment]
         events += [self.restore_a_snapshot, self.meet_a_late_member, self.drill, self.resize, self.undo_a_restore]
         first = [self.upgrade] if self.chance.random() < 0.3 else []
+        if self.site.is_full:
+            first.append(self.return_by_snapshot)
         return first + self.chance.choices(events, k=event_count - len(first))
 
     def run(self, events, earlier=PREVIOUS):
         """A life with an upgrade begins with the release of the commit *earlier*."""
         if self.upgrade in events:
-            released = release(earlier)
+            released = self.site.program(release(earlier))
             for name in "abc":
                 self.seats[name].program = released
         self.seats.found("abc")
         for seat in self.seats.by_name.values():
             seat.settings["found-cluster"] = "never"
         self.seats.write_list("abc")
+        if self.site.is_full:
+            with self.site.client(self.listed) as client:
+                self.ballast = full_stores.fill(client)
         self._start_client()
         self.check()
         for event in events:
@@ -96,6 +109,9 @@ class Life(ExitStack):
         before = len(self.written)
         until(lambda: len(self.written) > before, "the client writes")
         day, written = self._put_day(), frozenset(self.written)
+        if self.site.is_full:
+            with self.site.client(self.listed) as client:
+                full_stores.expect_nearly_full(full_stores.sizes_bytes(client))
         for seat in self.listed:
             with self.site.client([seat]) as client:
                 self._check_keys(client.range(prefix=""), written)
@@ -107,7 +123,7 @@ class Life(ExitStack):
         self.moments.append(Moment(datetime.now(UTC).isoformat(), written, frozenset(self.days)))
         self.site.run("archive", "verify", self.site.archive)
         until(lambda: not firing(self.seats), "no alert fires")
-        if self.listed[0].program == actcd():
+        if self.listed[0].program == self.site.program(actcd()):
             self.seats.wait_until(
                 lambda status: [it["fault"] for it in status["archives"]] == [""], "it shows no fault"
             )
@@ -126,7 +142,10 @@ class Life(ExitStack):
         return day
 
     def _check_keys(self, items, written):
-        keys = {each.key for each in items}
+        items = list(items)
+        is_ballast_intact = _ballast_in(items) == self.ballast  # pytest would take minutes to show a difference
+        assert is_ballast_intact
+        keys = {each.key for each in items} - self.ballast.keys()
         assert written - keys == set()
         assert {key for key in keys if not key.startswith("written/")} == self.days
 
@@ -164,8 +183,24 @@ class Life(ExitStack):
         for seat in self.listed:
             self.site.cluster(seat, "wait", "--safe-to-stop", seat.name)
             seat.stop()
-            seat.program = program
+            seat.program = self.site.program(program)
             seat.launch()
+
+    def return_by_snapshot(self):
+        """A member is switched off until the others have dropped the entries that it lacks."""
+        away, *others = self.chance.sample(self.listed, len(self.listed))
+        away.kill()
+        installed_count = away.log_path.read_text().count("applied a snapshot")
+        self._put_day()
+        with self.site.client(others) as client, ThreadPoolExecutor(20) as pool:
+            list(pool.map(client.delete, ["missing"] * BEHIND_ENTRIES))
+        away.environment = self.site.environment | full_stores.SLOW_INSTALLATION
+        away.launch()
+        away.environment = self.site.environment
+        until(lambda: away.log_path.read_text().count("applied a snapshot") > installed_count, "it has the snapshot")
+        with self.site.client([away]) as client:
+            client.get("missing")  # waits for the entries after the snapshot
+        full_stores.expect_no_alarm(self.listed)
 
     def lose_a_disk(self):
         self._wipe([self.chance.choice(self.listed)])

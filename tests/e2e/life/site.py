@@ -1,15 +1,19 @@
 """Seats with TLS, authentication, an encrypted archive, limits and compaction; their operator's commands and alerts."""
 
+import os
+import subprocess
 from contextlib import ExitStack
 from http.client import HTTPConnection
 
 import pyrage
 
 from actcd import Client
+from tests.e2e import full_stores
 from tests.e2e.clusters.seat_keys import get
 from tests.e2e.forked import run_command
-from tests.e2e.harness import reserve_port
+from tests.e2e.harness import actcd, reserve_port
 from tests.e2e.seats import Seats
+from tests.nemesis.run import SETTINGS as SHORT_LOG
 from tests.support.pki import Authority
 
 PATIENCE_S = 300.0
@@ -28,8 +32,10 @@ ALERTS = {
 
 
 class Site(ExitStack):
-    def __init__(self, folder, *, restores_on_start):
+    def __init__(self, folder, *, restores_on_start, is_full):
+        """If it *is_full*, it has a small quota, and all programs have a shell's limit of open files."""
         super().__init__()
+        self.is_full = is_full
         self.folder, self.archive, self.identity = folder, str(folder / "archive"), str(folder / "identity")
         self.environment = {"ACTCD_ARCHIVE_IDENTITY": self.identity}
         self.authority, key = Authority(folder / "pki"), pyrage.x25519.Identity.generate()
@@ -49,6 +55,11 @@ class Site(ExitStack):
             "limits": [{"prefix": "limited/", "bytes": "1KB"}],
             "auto-compaction-retention": "10s",
         }
+        if is_full:
+            self._settings |= full_stores.QUOTA | SHORT_LOG
+
+    def program(self, program):
+        return full_stores.in_shell(program) if self.is_full else program
 
     def seats(self, name, names):
         """Return seats with these settings at new addresses. None runs yet."""
@@ -60,6 +71,8 @@ class Site(ExitStack):
             seat.settings["listen-metrics-urls"] = f"http://127.0.0.1:{port}"
             seat.settings["listen-client-urls"] = f"https://{seat.endpoint}"
             seat.environment = self.environment
+            seat.program = self.program(seat.program)
+        self.callback(full_stores.expect_no_alarm, seats.by_name.values())
         return seats
 
     def client(self, seats, timeout_s=PATIENCE_S):
@@ -67,7 +80,13 @@ class Site(ExitStack):
         return Client(endpoints, ca=self.authority.pem, user="root", password=PASSWORD, timeout=timeout_s)
 
     def run(self, *arguments):
-        done = run_command(arguments, self.environment, PATIENCE_S)
+        if self.is_full:
+            command, environment = [*self.program(actcd()).command, *arguments], os.environ | self.environment
+            done = subprocess.run(
+                command, env=environment, capture_output=True, text=True, timeout=PATIENCE_S, check=False
+            )
+        else:
+            done = run_command(arguments, self.environment, PATIENCE_S)
         assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}"
         return done.stdout
 
