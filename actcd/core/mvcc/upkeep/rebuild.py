@@ -7,7 +7,7 @@ the next start if the derived rows of a store are found to be wrong. Keys: core/
 from __future__ import annotations
 
 from itertools import islice
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.core.gil import allow_switch
 from actcd.core.mvcc.key_encoding import (
@@ -34,6 +34,7 @@ BATCH_SIZE_BYTES = 1 << 20
 """Size of a write, which is large enough to make the overhead of a batch negligible."""
 
 ROWS_PER_BATCH = 10_000
+_SEEN_SLOTS: Final = 8 << 20
 REBUILD_MARK = LAYOUT + b"doubted"
 """A row with this key marks the derived rows as invalid, so that the next start derives them again."""
 
@@ -88,6 +89,8 @@ class Derivation:
         self._backend = backend
         self._leased: dict[bytes, int] = {}
         """Live keys that have a lease."""
+        self._seen = bytearray(_SEEN_SLOTS)
+        """A mark at the hash of each key so far. After a compaction, most keys have one record, and need no lookup."""
 
     def add(self, records: list[tuple[bytes, bytes]]) -> None:
         """Write the rows of the next *records*, which the backend contains."""
@@ -108,14 +111,12 @@ class Derivation:
         key = key_of(kv)
         _, version, lease = (b"", 0, 0) if tombstone or not kv else succession(kv, key)
         live_key = CURRENT + key
-        if version == 1:
-            before = None
-        elif live_key in rows:
-            before = rows[live_key]
-        else:
-            before = self._backend.get(live_key)
-        if before is not None:
-            rows[history_key(key, *revision_of_row(before))] = b""
+        slot = hash(live_key) % _SEEN_SLOTS
+        if self._seen[slot] and version != 1:
+            before = rows[live_key] if live_key in rows else self._backend.get(live_key)
+            if before is not None:
+                rows[history_key(key, *revision_of_row(before))] = b""
+        self._seen[slot] = 1
         if tombstone:
             rows[history_key(key, main, sub)] = TOMBSTONE
         rows[live_key] = None if tombstone else self._backend.live_row(at)
