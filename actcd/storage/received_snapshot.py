@@ -6,7 +6,7 @@ the store behind the log's snapshot repeats it from the file. The file is delete
 durable.
 
 Members send no hash, and bbolt has no checksums. So the receiver appends a table with a checksum for each block that it
-has received, which verifies all later reads, and the SHA-256 of both. That is compared only if the table is damaged,
+has received, which verifies all later reads, and the SHA-256 of both. That is compared only after a fault,
 and by actcd 0.7.0, which takes the table for free space.
 """
 

@@ -99,6 +99,7 @@ class BoltFile:
         self._progress = progress
         self._stage = stage
         self._visited_bytes = 0
+        self._has_table = False
         self._file: File | None = fs.open_to_read(path)
         try:
             size_bytes = self._file.size()
@@ -108,7 +109,8 @@ class BoltFile:
             self._read_at = self._file.read_at
             if hash_check is HashCheck.REQUIRED or (hash_check is not HashCheck.SKIPPED and self.trailer_size_bytes):
                 checksums = Checksums(self._file, path)
-                if hash_check is not HashCheck.UNLESS_CHECKSUMS or not checksums.load_table(self._size_bytes):
+                self._has_table = hash_check is HashCheck.UNLESS_CHECKSUMS and checksums.load_table(self._size_bytes)
+                if not self._has_table:
                     self._check_hash(self._file, checksums)
                 self._read_at = checksums.read_at
             self.meta = self._read_meta()
@@ -135,7 +137,12 @@ class BoltFile:
 
     def _read(self, at: int, size: int) -> bytes:
         assert self._file is not None, "closed"
-        return self._read_at(at, size)
+        try:
+            return self._read_at(at, size)
+        except OSError:
+            if self._has_table:  # the hash shows whether the file is damaged, or only this read has failed
+                self._check_hash(self._file, Checksums(self._file, self._path))
+            raise
 
     def _check_hash(self, file: File, checksums: Checksums) -> None:
         """Compare the hash, and add the hashed bytes to *checksums*."""

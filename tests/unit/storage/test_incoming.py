@@ -179,7 +179,7 @@ def test_a_value_that_changes_after_its_arrival_is_not_installed(tmp_path, table
         content[table_at] ^= 1
     path.write_bytes(content)
     backend = MemoryBackend()
-    with pytest.raises(OSError if table_at is None else BoltError, match=path.name):
+    with pytest.raises(BoltError, match=path.name):
         replace_store(path, backend, b"{}")
     assert Store.open(backend).applied_index == 0
 
