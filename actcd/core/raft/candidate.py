@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 SPLIT_VOTE_TICKS: Final = 3
 """Time after which the first of several candidates of a term tries again, if none has won."""
 
+VOTERS_SYNC_TIMEOUTS_MAX: Final = 2
+"""Most election timeouts that a candidate allows for its voters' syncs, because its own disk may have hung alone."""
+
 
 class _Campaign(RoleBehaviour):
     """Collects the votes of one election. Only the first response of each member counts."""
@@ -126,6 +129,7 @@ class Candidate(_Campaign):
     def __init__(self, node: RaftNode, *, transferred: bool) -> None:
         super().__init__(node)
         self._context = CAMPAIGN_TRANSFER if transferred else b""
+        self._sync_ticks = 0
 
     def begin(self) -> None:
         """Request votes. This member's own vote counts once it is durable."""
@@ -134,6 +138,14 @@ class Candidate(_Campaign):
 
     def won(self) -> None:
         self.node.become_leader(transferred=self._context == CAMPAIGN_TRANSFER)
+
+    def tick_during_sync(self) -> None:
+        self._sync_ticks += 1
+
+    def timeout_ticks(self) -> int:
+        """Return the election timeout, plus the time of this member's sync: the voters may need as long for theirs."""
+        node = self.node
+        return node.election_timeout + min(self._sync_ticks, VOTERS_SYNC_TIMEOUTS_MAX * node.config.election_ticks)
 
     def notice_rival(self, request: Message) -> None:
         """Shorten the election timeout if this member goes first, because the vote may be split.

@@ -47,10 +47,9 @@ def answer_vote(node: RaftNode, message: Message) -> None:
     node.emit(events.VoteCast(message.term, message.sender, pre_vote, granted))
     # A granted pre-vote has the term of the request: pre-candidates ignore any other.
     term = message.term if granted else node.term
-    if pre_vote:
-        node.send(Message(MessageType.PRE_VOTE_RESPONSE, message.sender, node.id, term=term, reject=not granted))
-        return
-    if granted:
+    if granted and not pre_vote:
         node.election_elapsed = 0
         node.vote = message.sender
-    node.send_after_sync(Message(MessageType.VOTE_RESPONSE, message.sender, node.id, term=term, reject=not granted))
+    # A pre-vote promises nothing. But if it overtook a vote that is being synced, it would cancel that election.
+    response = MessageType.PRE_VOTE_RESPONSE if pre_vote else MessageType.VOTE_RESPONSE
+    node.send_after_sync(Message(response, message.sender, node.id, term=term, reject=not granted))

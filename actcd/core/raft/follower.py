@@ -42,15 +42,6 @@ class Follower(RoleBehaviour):
             },
         )
 
-    def tick(self) -> None:
-        """Advance the election timer, except while a write is pending under a known leader.
-
-        If shared storage has stalled, an etcd leader sends nothing, although it has not failed.
-        """
-        node = self.node
-        if not node.writes or node.disk_full or node.leader_id == NO_NODE:
-            super().tick()
-
     def timeout_ticks(self) -> int:
         """Return the election timeout. With a known leader and pre-vote, it has only a quarter of its random part.
 

@@ -177,9 +177,10 @@ class RaftNode:
         self.lag.note_commit(self.commit)
         received = self.lag.commit if self.disk_full else self.commit  # a full disk drops new entries
         self.lag.tick(received, self._deliverable(), self.applied)
-        if self.disk_stalled and self.role is not Role.LEADER:
-            return  # this member's own vote would not become durable
-        self._behaviour.tick()
+        if self.role is not Role.LEADER and self._waits_for_disk():
+            self._behaviour.tick_during_sync()
+        else:
+            self._behaviour.tick()
 
     def report_late(self, ticks: int) -> None:
         """Report that the last tick took as long as *ticks*, although a quorum responds promptly."""
@@ -501,6 +502,14 @@ class RaftNode:
             assert term > self.term, (term, self.term)
             self.term, self.vote = term, NO_NODE
         self._restart_election_timer()
+
+    def _waits_for_disk(self) -> bool:
+        """Whether the election timer stands still, as etcd's does during a sync.
+
+        An election takes two syncs in a row, which may outlast a timeout. And if shared storage has stalled, an etcd
+        leader sends nothing, although it has not failed.
+        """
+        return self.disk_stalled or (bool(self.writes) and not self.disk_full)
 
     def _restart_election_timer(self) -> None:
         self.election_elapsed = 0

@@ -94,6 +94,9 @@ class RoleBehaviour:
             node.campaign()
             node.election_elapsed = 0
 
+    def tick_during_sync(self) -> None:
+        """React to a tick at which the election timer stands still."""
+
     def timeout_ticks(self) -> int:
         """Return the time without a leader after which this member starts an election."""
         return self.node.election_timeout

@@ -66,13 +66,33 @@ def test_one_of_two_pre_candidates_withdraws(rivals_last, role):
     assert node.role is role
 
 
-def test_the_first_candidate_repeats_a_split_vote_early():
+@pytest.mark.parametrize(("sync_ticks", "allowed_ticks"), [(0, 0), (9, 9), (600, 20)])
+def test_the_first_candidate_repeats_a_split_vote_once_the_voters_had_time_to_sync(sync_ticks, allowed_ticks):
     node = follower()
     node.campaign(transferred=True)
+    written = node.take_ready().stable
+    for _ in range(sync_ticks):
+        node.tick()
+    node.stable(*written)
     node.step(message(MessageType.VOTE, term=2, log_term=1, index=1))
-    for _ in range(SPLIT_VOTE_TICKS):
+    for _ in range(SPLIT_VOTE_TICKS + allowed_ticks):
+        assert node.role is Role.CANDIDATE
         node.tick()
     assert node.role is Role.PRE_CANDIDATE
+
+
+def test_a_voter_neither_polls_nor_answers_polls_while_it_syncs_its_vote():
+    """Either would cancel the election in which it has just voted."""
+    node = follower()
+    node.report_gone(3)
+    node.step(message(MessageType.VOTE, term=2, log_term=1, index=1))
+    assert node.take_ready().must_sync
+    for _ in range(30):
+        node.tick()
+    node.step(message(MessageType.PRE_VOTE, term=3, log_term=1, index=1))
+    ready = node.take_ready()
+    assert not ready.messages
+    assert [each.type for each in ready.after_sync] == [MessageType.PRE_VOTE_RESPONSE]
 
 
 def test_a_change_of_members_is_forwarded_without_a_term():
