@@ -52,7 +52,7 @@ from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import ProposalDropped
 from actcd.core.membership.lost_data import rolled_back
 from actcd.core.metrics import Sample
-from actcd.core.raft.events import CommitBeyondLog, ConfChanged, TransferAborted
+from actcd.core.raft.events import CommitBeyondLog, ConfChanged
 from actcd.core.raft.lag import LagLevel
 from actcd.core.raft.messages import MessageType
 from actcd.core.raft.reach import Reach
@@ -326,8 +326,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             history.follow_raft()
             if self._proposals.is_new and not history.is_new:
                 self._proposals.is_new = False
-                self._proposals.release_held()
-        self._proposals.release_gathered()
+        self._proposals.release()
         while node.has_ready():
             self._process(node.take_ready())
         if self._taken:
@@ -343,8 +342,6 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 self._failover_log.note(event)
                 if isinstance(event, CommitBeyondLog):
                     raise rolled_back(node.id, event.commit_index, event.last_index)
-                if isinstance(event, TransferAborted):
-                    self._proposals.release_held()
             if any(isinstance(event, ConfChanged) for event in ready.events):
                 self._update_wal()
         self._notice_role()
@@ -417,8 +414,6 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._reads.clear()  # the requesters will start new rounds
         for observer in self._observers:
             observer.tell(role)
-        if role.leader:
-            self._proposals.release_held()
 
 
 def _sending(messages: Sequence[Message]) -> Send:

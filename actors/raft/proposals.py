@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.serve import ProposalsDropped
@@ -32,7 +33,10 @@ By then, either they are committed, or a new term has begun and decides their ou
 
 
 class Proposals:
-    """Belongs to RaftActor's thread. A proposal is *gathered* during a write, *held* without a leader, then *open*."""
+    """Belongs to RaftActor's thread. A proposal is *gathered* during a write, *held* without a leader, then *open*.
+
+    Proposals reach raft in the order of their arrival. A lease's checkpoint and its clearing depend on that.
+    """
 
     def __init__(self, node: RaftNode, ticks_max: int, *, is_new: bool) -> None:
         """Proposers wait for at most *ticks_max*."""
@@ -44,7 +48,7 @@ class Proposals:
         self._gathered: list[Propose] = []
         self._gathered_bytes = 0
         self._is_gathering = True
-        self._held: list[tuple[int, Propose]] = []
+        self._held: deque[tuple[int, Propose]] = deque()
         """The proposals that wait for a leader, each with the tick at which it started to wait."""
         self._held_count = self._held_bytes = 0
         self._open: OpenProposals[Address[ProposalsDropped]] = OpenProposals()
@@ -58,25 +62,20 @@ class Proposals:
 
     def add(self, message: Propose) -> None:
         """Propose, or gather while the leader writes: each follower then gets one message instead of many."""
-        if self._may_gather():
+        if self._gathered or self._may_gather():
             self._gathered.append(message)
             self._gathered_bytes += _size_bytes(message)
         else:
-            self._propose(message, self._tick_count)
+            self._propose_or_hold(message)
 
-    def release_gathered(self) -> None:
-        """Pass the gathered proposals to raft, unless the leader is still writing and the batch has room."""
+    def release(self) -> None:
+        """Pass waiting proposals to raft: held ones if it accepts them, gathered ones unless their batch may grow."""
+        while self._held and self._propose(self._held[0][1]):
+            self._take_held()
         if self._gathered and not self._may_gather():
             gathered, self._gathered, self._gathered_bytes = self._gathered, [], 0
             for message in gathered:
-                self._propose(message, self._tick_count)
-
-    def release_held(self) -> None:
-        """Propose the held proposals again, because a leader may accept them now."""
-        held, self._held = self._held, []
-        self._held_count = self._held_bytes = 0
-        for tick, message in held:
-            self._propose(message, tick)
+                self._propose_or_hold(message)
 
     def note_sync(self) -> None:
         self._is_gathering = True
@@ -89,7 +88,7 @@ class Proposals:
         """Report the proposals that *ready* shows to be lost, or whose outcome its snapshot hides."""
         if ready.must_sync and len(self._node.writes) > 1:
             self._is_gathering = False  # the next sync begins as soon as the current one ends
-            self.release_gathered()
+            self.release()
         if ready.snapshot is not None:
             _report(self._open.take_up_to_term(ready.snapshot.metadata.term), TimeoutDueToConnectionLost)
         if ready.committed:
@@ -101,10 +100,7 @@ class Proposals:
         overdue = self._tick_count - self._ticks_max - 1
         self._open.take_up_to_tick(overdue)
         while self._held and self._held[0][0] <= overdue:
-            _, message = self._held.pop(0)
-            self._held_count -= len(message.proposals)
-            self._held_bytes -= _size_bytes(message)
-            _refuse(message, ProposalDropped)
+            _refuse(self._take_held(), ProposalDropped)
         broken_tick = self._tick_count - BREAK_WAIT_TIMEOUTS * node.config.election_ticks
         if self._breaks.pop(broken_tick, None) == node.term and node.leader_id:
             _report(self._open.take_up_to_tick(broken_tick), TimeoutDueToConnectionLost)
@@ -115,23 +111,36 @@ class Proposals:
         # A single member sends no messages, and WalActor combines its writes.
         return len(node.progress) > 1 and bool(node.writes) and self._is_gathering and has_room
 
-    def _propose(self, message: Propose, since_tick: int) -> None:
+    def _propose_or_hold(self, message: Propose) -> None:
+        if not self._held and self._propose(message):
+            return
+        count, size_bytes = self._held_count + len(message.proposals), self._held_bytes + _size_bytes(message)
+        if count <= HELD_PROPOSALS_MAX and size_bytes <= HELD_BYTES_MAX:
+            self._held.append((self._tick_count, message))
+            self._held_count, self._held_bytes = count, size_bytes
+        else:
+            _refuse(message, ProposalDropped)
+
+    def _take_held(self) -> Propose:
+        _, message = self._held.popleft()
+        self._held_count -= len(message.proposals)
+        self._held_bytes -= _size_bytes(message)
+        return message
+
+    def _propose(self, message: Propose) -> bool:
+        """Append, forward or reject *message*. Return False if it has to wait for a leader instead."""
         node, led_term = self._node, message.led_term
         if led_term is not None and (node.role is not Role.LEADER or node.term != led_term):
             _refuse(message, ProposalDropped)
-            return
+            return True
         result = ProposeResult.NO_LEADER if self.is_new else node.propose([data for _, data in message.proposals])
-        if result.accepted:
-            if led_term is None and len(node.progress) != 1:  # a cluster of one loses no proposals
-                self._open.add(message.proposals, message.refuse_to, node.term, self._tick_count)
-            return
-        count, size_bytes = self._held_count + len(message.proposals), self._held_bytes + _size_bytes(message)
-        may_wait = result is ProposeResult.NO_LEADER or result is ProposeResult.TRANSFERRING
-        if may_wait and count <= HELD_PROPOSALS_MAX and size_bytes <= HELD_BYTES_MAX:
-            self._held.append((since_tick, message))
-            self._held_count, self._held_bytes = count, size_bytes
-        else:
+        if result is ProposeResult.NO_LEADER or result is ProposeResult.TRANSFERRING:
+            return False
+        if not result.accepted:
             _refuse(message, NoSpace if result is ProposeResult.DISK_FULL else ProposalDropped)
+        elif led_term is None and len(node.progress) != 1:  # a cluster of one loses no proposals
+            self._open.add(message.proposals, message.refuse_to, node.term, self._tick_count)
+        return True
 
 
 def _size_bytes(message: Propose) -> int:

@@ -16,6 +16,7 @@ from actcd.actors.messages.raft import (
     LogSpaceUpdate,
     ObserveLag,
     ObserveRole,
+    PeerGone,
     Propose,
     ProposeConfChange,
     QueryRaft,
@@ -24,6 +25,7 @@ from actcd.actors.messages.raft import (
     SnapshotStatus,
     Stable,
     Step,
+    TransferLeader,
     Unreachable,
 )
 from actcd.actors.messages.raft_questions import RaftStatus
@@ -125,6 +127,34 @@ def test_proposals_during_a_write_are_sent_together_after_it() -> None:
     assert appended_to(raft, 2) == []
     raft.sync()
     assert appended_to(raft, 2) == [[b"2", b"3"]]
+
+
+def test_a_proposal_directly_behind_the_end_of_a_sync_follows_the_gathered_ones():
+    raft = leading_three()
+    raft.propose(1)
+    raft.propose(2)
+    raft.actor.actor_ref.tell(Stable(raft.node.term, raft.node.log.last))
+    raft.propose(3)
+    assert appended_to(raft, 2) == [[b"1"], [b"2", b"3"]]
+
+
+def test_a_proposal_directly_behind_the_end_of_a_transfer_follows_the_held_ones():
+    raft = leading_three()
+    raft.tell(TransferLeader(3))
+    raft.propose(1)
+    for _ in range(raft.node.config.election_ticks):
+        raft.actor.actor_ref.tell(Tick(0.0))
+    raft.propose(2)
+    assert appended_to(raft, 2) == [[b"1", b"2"]]
+
+
+def test_a_held_proposal_is_forwarded_if_the_leader_returns_before_the_next_ready():
+    raft = of_three()
+    led_by_two(raft)
+    raft.actor.actor_ref.tell(PeerGone(2))
+    raft.actor.actor_ref.tell(Propose([(RequestId(1), b"1")], raft.asker))
+    led_by_two(raft)
+    assert appended_to(raft, 2) == [[b"1"]]
 
 
 def test_at_most_one_message_is_gathered() -> None:
