@@ -1,8 +1,8 @@
 """ApplyActor: the state machine.
 
 Committed entries arrive in batches. Their effects are readable immediately, so responses, events and lease changes are
-sent to the waiting actors before anything is written to disk. Parts of this actor (actors/apply) write the store and
-do its other background work.
+sent to the waiting actors before anything is written to disk. Only a change of members is answered after a sync.
+Parts of this actor (actors/apply) write the store and do its other background work.
 
 Applying is a job of the scheduler. It may pause between two entries, and within a large one. Views ignore an unfinished
 transaction, so reads and queries continue.
@@ -46,6 +46,7 @@ from actcd.core.apply.entry_failed import EntryFailed
 from actcd.core.apply.metrics import ApplyMetrics
 from actcd.core.metrics import Sample
 from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
+from actcd.core.raft.messages import ConfChange
 from actcd.core.tuples import make_tuple
 from actcd.core.types import Index, RequestId
 from actcd.override import override
@@ -60,7 +61,9 @@ if TYPE_CHECKING:
     from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.apply.applier import Applier
+    from actcd.core.apply.effects import Effects
     from actcd.core.clock import Clock
+    from actcd.core.errors import EtcdError
     from actcd.core.raft.messages import Entry, Snapshot
     from actcd.core.steps import Steps
 
@@ -300,10 +303,11 @@ class ApplyActor(NodeActor[_Message]):
         subscribers.term, subscribers.commit = message.term, message.commit
         applied_s = now()
         effects = applier.take_effects()
+        outcomes = self._sync_members(effects) if effects.conf_changes else effects.outcomes
         subscribers.tell_auth()
         # Listeners on this thread get their results first, because they process no further request of a client before
         # the changes are published. But a change of members must be reported to its observers before.
-        early, late = subscribers.sort_outcomes(effects.outcomes, early=not effects.cluster_changed)
+        early, late = subscribers.sort_outcomes(outcomes, early=not effects.cluster_changed)
         for waiter, completed in early:
             waiter.tell(completed)
         self._metrics.applied(entries, effects.outcomes, applied_s - started_s)
@@ -342,6 +346,16 @@ class ApplyActor(NodeActor[_Message]):
             )
         self._snapshots.applied(entries, forced=effects.version_fell)
         self._writer.applied()
+
+    def _sync_members(self, effects: Effects) -> list[tuple[RequestId, bytes | EtcdError]]:
+        """Make changes of members durable, and send their results after that. Return the other results.
+
+        The log's commit index is not synced. After a power loss, only the former majority could determine it again.
+        """
+        request_ids = {change.id for change in effects.conf_changes if isinstance(change, ConfChange)}
+        of_changes = [outcome for outcome in effects.outcomes if outcome[0] in request_ids]
+        self._writer.sync(partial(self._subscribers.complete, of_changes))
+        return [outcome for outcome in effects.outcomes if outcome[0] not in request_ids]
 
     def _resume_after_install(self, index: Index) -> None:
         self._snapshots.last_index = index

@@ -324,6 +324,7 @@ def test_a_change_of_members_is_published_before_its_outcome(machine: Machine, m
     machine.journal.clear()
     change = add_member_change(Member.new("m", ["http://127.0.0.1:1"], "t"))
     machine.apply(machine.log.conf_change(change._replace(id=machine.log.ids.make())))
+    machine.work()
     kinds = [type(each) for each in machine.journal if isinstance(each, Completed | Published)]
     assert kinds == [Published, Completed]
 
@@ -548,6 +549,19 @@ def test_a_change_of_members_reaches_raft_before_applied_passes_it(machine: Mach
     change = add_member_change(Member.new("m", ["http://127.0.0.1:1"], "t"))
     machine.apply(machine.log.conf_change(change))
     assert machine.journal == [ConfChangeApplied(change), Applied(Index(1))]
+
+
+def test_a_change_of_members_is_durable_before_its_response_and_delays_no_other(machine):
+    machine.tell(ObserveOutcomes(OWNER, machine.listener))
+    change = add_member_change(Member.new("m", ["http://127.0.0.1:1"], "t"))._replace(id=machine.log.ids.make())
+    machine.apply(machine.log.conf_change(change), machine.log.put(b"a"))
+    [of_put] = machine.of(Completed)
+    assert change.id not in dict(of_put.outcomes)
+    machine.work()
+    [_, of_change] = machine.of(Completed)
+    assert change.id in dict(of_change.outcomes)
+    machine.backend.crash()
+    assert Store.open(machine.backend).applied_index == 2
 
 
 def test_an_invalid_change_is_reported_as_none(machine: Machine) -> None:
