@@ -6,8 +6,10 @@ of the etcd v3 API, and MoveLeader.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, assert_never, final
 
+from actcd.actors.current_members import CurrentMembers
 from actcd.actors.membership.changes import MemberChanges
 from actcd.actors.membership.surroundings import Surroundings
 from actcd.actors.membership.transfers import LeadershipTransfers
@@ -87,6 +89,7 @@ class MembershipActor(NodeActor[MembershipMessage]):
         self._ticks_ahead = ticks_ahead
         self._started_s = clock.monotonic_s()
         self._around = Surroundings(local, me, raft, peers, PendingReplies(me, apply), clock, logger)
+        self._current = CurrentMembers(raft, self._around.replies, clock)
         self._proposals = OwnProposals(request_ids, raft, me, clock)
         self._changes = MemberChanges(self._around, request_ids, timeout_s, strict=strict)
         self._transfers = LeadershipTransfers(self._around, timeout_s)
@@ -106,11 +109,11 @@ class MembershipActor(NodeActor[MembershipMessage]):
             case ChangeMembers() if self._follows_list and message.change.type in ADDITIONS and not message.is_listed:
                 message.reply_to.tell(Reply(message.token, MemberNotListed()))
             case ChangeMembers():
-                self._changes.change(message)
+                self._current.wait(partial(self._changes.change, message))
             case PromoteMember():
-                self._changes.promote(message)
+                self._current.wait(partial(self._changes.promote, message))
             case MoveLeader():
-                self._transfers.move(message)
+                self._current.wait(partial(self._transfers.move, message))
             case StepDown():
                 self._transfers.step_down(message)
             case PeerActivityUpdate():
@@ -136,6 +139,7 @@ class MembershipActor(NodeActor[MembershipMessage]):
             case Reply():
                 self._around.replies.take(message.token, message.outcome)
             case Tick():
+                self._current.tick()
                 self._changes.tick(message.now_s)
                 self._transfers.tick(message.now_s)
                 self._version.tick(message.now_s)

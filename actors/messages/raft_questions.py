@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.core.raft.role import Role
 from actcd.core.seats.report import LogPosition
 
 if TYPE_CHECKING:
@@ -40,6 +41,13 @@ class RaftStatus(NamedTuple):
 class CurrentPosition(NamedTuple):
     def answer(self, node: RaftNode) -> LogPosition:
         return LogPosition(node.term, node.leader_id, node.log.last_term, node.log.last, node.commit, node.applied)
+
+
+class LeadsWithOldMembers(NamedTuple):
+    """Whether this member is the leader, and has committed a change of members that it has not applied yet."""
+
+    def answer(self, node: RaftNode) -> bool:
+        return node.role is Role.LEADER and node.has_unapplied_change()
 
 
 class IsLearnerReady(NamedTuple):

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, assert_never, final
 
 import google_crc32c
 
+from actcd.actors.current_members import CurrentMembers
 from actcd.actors.messages.apply import ReportApplied
 from actcd.actors.messages.common import MembershipUpdate, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, TimeToLive
@@ -76,6 +77,7 @@ class PageNode(PeerNode):
         self._scheduler = scheduler
         self._clock = clock
         self._membership: Address[PromoteMember] | None = None
+        self._current = CurrentMembers(raft, replies, clock)
         query: Delivery[ReportApplied] = Delivery(apply, ReportApplied(reply_to))
         self._reads: ReadIndexQueue[Callable[[], None]] = ReadIndexQueue(raft, reply_to, query)
 
@@ -83,6 +85,7 @@ class PageNode(PeerNode):
         match message:
             case Tick():
                 self._reads.tick(message.now_s)
+                self._current.tick()
             case ReadIndexResult():
                 self._reads.confirm(message, self._clock.monotonic_s())
             case AppliedIndex():
@@ -123,7 +126,10 @@ class PageNode(PeerNode):
 
     @override
     def members_json(self, then: Callable[[bytes], None]) -> None:
-        self._replies.query(CurrentCluster(), lambda cluster: then(cluster.to_json()))
+        def query() -> None:
+            self._replies.query(CurrentCluster(), lambda cluster: then(cluster.to_json()))
+
+        self._current.wait(supervision.bound(query))
 
     @override
     def catch_up(self, then: Callable[[], None]) -> None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import pytest
 
+from actcd.actors.current_members import WAIT_S_MAX
 from actcd.actors.membership.actor import MembershipActor
 from actcd.actors.messages.apply import LocalQuery
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
@@ -31,6 +32,7 @@ from actcd.core.membership.change import add_member_change, remove_member_change
 from actcd.core.membership.cluster import Cluster
 from actcd.core.membership.downgrade import Downgrade
 from actcd.core.membership.member import Member
+from actcd.core.raft.role import Role
 from actcd.core.raft.tracker import Progress
 from actcd.core.request_id import RequestIds
 from actcd.core.types import MemberId, Term
@@ -78,6 +80,11 @@ class FakeNode:
         self.progress: Mapping[MemberId, Any] = {LEARNER: match}
         self.conf_state = type("ConfState", (), {"learners": (LEARNER,)})()
         self.log = type("Log", (), {"last": 10})()
+        self.role = Role.LEADER
+        self.is_behind = False
+
+    def has_unapplied_change(self):
+        return self.is_behind
 
 
 class Kept(FakeMailbox):
@@ -150,6 +157,36 @@ def test_a_change_is_proposed_and_answered_when_it_is_applied() -> None:
     assert membership.outcomes() == []
     membership.tell(Completed([(proposed.request_id, b"header")]))
     assert membership.outcomes() == [[b"members"]]
+
+
+@pytest.mark.parametrize(
+    ("kind", "subject", "effect"),
+    [
+        (ChangeMembers, remove_member_change(LEARNER), ProposeConfChange),
+        (PromoteMember, LEARNER, ProposeConfChange),
+        (MoveLeader, SECOND, TransferLeader),
+    ],
+)
+def test_a_leader_applies_a_committed_change_before_it_judges_a_request(kind, subject, effect):
+    membership = Membership()
+    membership.node.is_behind = True
+    membership.applier.cluster = Cluster(MEMBERS[:1])
+    membership.tell(MembershipUpdate(MEMBERS[:1], (), "3.5.0"), kind(1, subject, membership.asker))
+    membership.pass_time(1.0)
+    membership.node.is_behind = False
+    membership.applier.cluster = Cluster(MEMBERS)
+    membership.tell(MembershipUpdate(MEMBERS, (), "3.5.0"))
+    membership.pass_time(0.1)
+    assert membership.outcomes() == []
+    assert len(membership.raft.of(effect)) == 1
+
+
+def test_a_leader_that_applies_nothing_can_still_be_moved():
+    membership = Membership()
+    membership.node.is_behind = True
+    membership.tell(MoveLeader(1, SECOND, membership.asker))
+    membership.pass_time(WAIT_S_MAX)
+    assert membership.raft.of(TransferLeader) == [TransferLeader(SECOND)]
 
 
 def test_an_invalid_change_is_rejected_before_it_is_proposed() -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from actcd.actors.messages.apply import LocalQuery, ObserveCluster
-from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply
+from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, Tick
 from actcd.actors.messages.lease import KeepAlive
 from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.peer_transport import ObserveActivity, PeerRequest, Send, StepAck
@@ -368,10 +368,12 @@ def test_connected_peers_are_reported_immediately_and_at_each_change(transport: 
 
 
 def test_pages_are_answered_by_the_state_machine(transport: Transport) -> None:
-    """Joining members read them here."""
+    """Joining members read them here, so a leader first applies the change that has added them."""
     page = transport.get("/members")
-    assert not page.done
-    transport.answer()
+    for has_old_members in (True, False):
+        assert not page.done
+        transport.tell(Reply(transport.raft.of(QueryRaft)[-1].token, has_old_members), Tick(0.0))
+        transport.answer()
     assert (page.status, json.loads(page.body)) == (200, [])
     assert page.headers["x-etcd-cluster-id"] == f"{CLUSTER:x}"
 

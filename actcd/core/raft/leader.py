@@ -28,7 +28,7 @@ READS_WAITING_MAX = 65536
 """Maximum number of reads that wait for a quorum. Further ones are dropped, and repeated by their senders."""
 
 DEFERRED_BYTES_MAX = 64 << 20
-"""Maximum size of the forwarded proposals that wait for the end of a transfer. Further ones are dropped."""
+"""Maximum size of the forwarded proposals that wait at the leader. Further ones are dropped."""
 
 
 class Leader(RoleBehaviour):
@@ -55,7 +55,7 @@ class Leader(RoleBehaviour):
         self._handover_index = Index(0)
         """The first voter that acknowledges this entry becomes the successor; 0 if none is wanted."""
         self._deferred: list[Message] = []
-        """Proposals that were forwarded during a transfer. If it succeeds, their senders repeat them."""
+        """Forwarded proposals that wait for the end of a transfer, or until a configuration change is applied."""
         self._deferred_bytes = 0
         # Entries of earlier leaders may include a configuration change. Instead of searching for one, reject new
         # changes until they are all applied.
@@ -168,7 +168,7 @@ class Leader(RoleBehaviour):
 
     def _on_propose(self, message: Message) -> None:
         """Accept proposals from a follower. It is not notified of a rejection, as with a lost message."""
-        if self._transferee != NO_NODE:
+        if self._transferee != NO_NODE or self._is_early_change(message):
             self._deferred_bytes += sum([len(entry.data) for entry in message.entries])
             if self._deferred_bytes <= DEFERRED_BYTES_MAX:
                 self._deferred.append(message)
@@ -183,6 +183,16 @@ class Leader(RoleBehaviour):
             run.append(entry.data)
         if run:
             self.propose(run_type, run)
+
+    def _is_early_change(self, message: Message) -> bool:
+        """Whether *message* has a configuration change whose sender may have applied the previous one first."""
+        is_behind = self.node.applied < self._pending_conf_index <= self.node.commit
+        return is_behind and any(entry.type is not EntryType.NORMAL for entry in message.entries)
+
+    def _release_deferred(self) -> None:
+        deferred, self._deferred, self._deferred_bytes = self._deferred, [], 0
+        for message in deferred:
+            self._on_propose(message)
 
     def _append(self, entry_type: EntryType, data: bytes) -> None:
         log = self.node.log
@@ -356,9 +366,7 @@ class Leader(RoleBehaviour):
             self.node.emit(events.TransferAborted(self._transferee))
             self._transferee = NO_NODE
             self._leave_joint_if_due()
-            deferred, self._deferred, self._deferred_bytes = self._deferred, [], 0
-            for message in deferred:
-                self._on_propose(message)
+            self._release_deferred()
             if self.node.disk_stalled and not self._fitness.is_stalled_alone:
                 self.disk_stalled()
 
@@ -371,8 +379,10 @@ class Leader(RoleBehaviour):
             self._abort_transfer()
 
     def applied_moved(self) -> None:
-        """Leave a joint configuration that ends automatically."""
+        """Leave a joint configuration that ends automatically, and accept a change that has waited."""
         self._leave_joint_if_due()
+        if self._deferred and self._transferee == NO_NODE:
+            self._release_deferred()
 
     def _leave_joint_if_due(self) -> None:
         node = self.node

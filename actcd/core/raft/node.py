@@ -149,6 +149,11 @@ class RaftNode:
         """Whether this member may start an election ahead of its timeout."""
         return not (self.disk_full or self.disk_stalled or self.lag.is_behind)
 
+    def has_unapplied_change(self) -> bool:
+        """Whether a configuration change is committed, but not applied yet. Do not call it during a restore."""
+        unapplied = self.log.entries(self.applied + 1, self.commit + 1)
+        return any(entry.type is not EntryType.NORMAL for entry in unapplied)
+
     # Input.
 
     def step(self, message: Message) -> None:
@@ -313,8 +318,7 @@ class RaftNode:
         if not self.promotable:
             self.emit(events.CampaignRefused(self.term, "not a voter, or restoring a snapshot"))
             return
-        unapplied = self.log.entries(self.applied + 1, self.commit + 1)
-        if any(entry.type is not EntryType.NORMAL for entry in unapplied):
+        if self.has_unapplied_change():
             # The voters are about to change (raft thesis 4.1).
             self.emit(events.CampaignRefused(self.term, "a configuration change is not applied yet"))
             return
