@@ -11,10 +11,12 @@ from actcd.core.apply.entry_kinds import metric_label
 from actcd.core.metrics import SYNC_BOUNDS_S, Histogram, Sample
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from actcd.actors.runtime.address import Address
     from actcd.core.clock import Clock
     from actcd.core.request_id import RequestIds
-    from actcd.core.types import RequestId, Term
+    from actcd.core.types import LeaseId, RequestId, Term
     from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 
 FAILED_AFTER_S: Final = 7.0
@@ -36,7 +38,9 @@ class OwnProposals:
         """The kind and the time of each proposal without a result, oldest first."""
         self._durations: dict[tuple[str, str], Histogram] = {}
 
-    def propose(self, *requests: InternalRaftRequest, led_term: Term | None = None) -> RequestId:
+    def propose(
+        self, *requests: InternalRaftRequest, led_term: Term | None = None, leases: Sequence[Sequence[LeaseId]] = ()
+    ) -> RequestId:
         """Give each request an id, and propose them together. Return the id of the last."""
         now_s = self._clock.monotonic_s()
         self._forget_lost(now_s)
@@ -45,7 +49,7 @@ class OwnProposals:
             request.header.ID = request_id = self._ids.make()
             self._pending[request_id] = metric_label(request), now_s
             proposals.append((request_id, request.SerializeToString()))
-        self._raft.tell(Propose(proposals, self._proposer, led_term))
+        self._raft.tell(Propose(proposals, self._proposer, led_term, leases))
         return proposals[-1][0]
 
     def note(self, result: Completed | ProposalsDropped) -> None:

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 MODULES: Final = {
     "actors": "pending_replies read_index watch",
     "actors/apply": "actor background_compaction snapshot_install snapshot_trigger store_writer subscribers",
-    "actors/raft": "actor proposals",
+    "actors/raft": "actor lease_entries proposals",
     "actors/runtime": "actor_stats call_jobs loop_dispatcher scheduler",
     "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries queued_writes"
     " reads watch_streams writes",

@@ -4,7 +4,8 @@ ApplyActor notifies every member of each lease, but only the leader measures the
 leases, which are removed when the proposal is applied.
 
 The decisions are in core/lease/: lessor.py has the expiry times, tenure.py says when this member may renew a lease,
-and checkpoints.py keeps the remaining time of long leases across elections.
+revocations.py has the leases that may have ended at other members, and checkpoints.py keeps the remaining time of long
+leases across elections.
 """
 
 from __future__ import annotations
@@ -20,7 +21,14 @@ from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, R
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, LeaseMessage, ListLeases, TimeToLive, Withdraw
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.peer_transport import SetPeerClient
-from actcd.actors.messages.raft import LeaderUnreached, ObserveRole, PeerGone
+from actcd.actors.messages.raft import (
+    LeaderUnreached,
+    ObserveRevocations,
+    ObserveRole,
+    PeerGone,
+    RevocationsLogged,
+    RevocationsSeen,
+)
 from actcd.actors.messages.serve import (
     AuthUpdate,
     Completed,
@@ -41,8 +49,9 @@ from actcd.core.lease.checkpoints import Checkpoints
 from actcd.core.lease.deferral import NO_DEFERRAL, Deferral
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
 from actcd.core.lease.lessor import Checkpoint
+from actcd.core.lease.revocations import Revocations
 from actcd.core.lease.tenure import Confirmation, Tenure
-from actcd.core.types import MemberId, Term
+from actcd.core.types import Index, MemberId, Term
 from actcd.override import override
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest, RequestHeader
 from actcd.proto.rpc_pb2 import LeaseCheckpoint, LeaseCheckpointRequest, LeaseRevokeRequest
@@ -104,6 +113,9 @@ class LeaseActor(NodeActor[LeaseMessage]):
         self._awake = AwakeTime(pause_s)
         self._tenure = Tenure(extend_s)
         self._checkpoints: Checkpoints[KeepAlive] = Checkpoints(lessor)
+        self._revocations = Revocations()
+        self._applied = Index(0)
+        """The lessor has the effects of the entries up to this index, and perhaps of later ones."""
         self._apply = apply
         self._raft = raft
         self._ids = request_ids
@@ -130,6 +142,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
         self._apply.tell(ObserveLeases(self.actor_ref))
         self._apply.tell(ObserveAuth(self.actor_ref))
         self._raft.tell(ObserveRole(self.actor_ref))
+        self._raft.tell(ObserveRevocations(self.actor_ref))
 
     @override
     def handle(self, message: LeaseMessage) -> None:
@@ -140,7 +153,11 @@ class LeaseActor(NodeActor[LeaseMessage]):
                 self._rounds.confirm(message, self._clock.monotonic_s())
                 self._release_unconfirmed()
             case AppliedIndex():
-                self._answer_unknown(message)
+                self._applied = message.index
+                self._answer_caught_up(message)
+            case RevocationsLogged():
+                for lease, index in message.revocations:
+                    self._revocations.note_revocation(lease, index)
             case Collect():
                 message.reply_to.tell(Collected(message.round, [*self._counters.samples(), *self._proposals.samples()]))
             case Granted():
@@ -183,6 +200,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
                 self._update_primary()
             case SoftState():
                 self._role = message
+                self._revocations = Revocations()
                 if self._forwarding is not None:
                     self._forwarding.follow(message, self._awake_s())
                 self._update_primary()
@@ -217,6 +235,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
             self._etcds.tick(self._forwarding.peers, now_s)
             if self._forwarding.unreached_s >= self._tenure.extend_s:
                 self._raft.tell(LeaderUnreached(self._role.term))
+        if self._revocations:
+            self._revocations.forget(self._applied)
+            self._raft.tell(RevocationsSeen(self._applied))
+            self._apply.tell(ReportApplied(self.actor_ref))
         if now_s >= self._next_check_s:
             self._next_check_s = now_s + EXPIRY_CHECK_S
             self._revoke_expired(now_s)
@@ -283,12 +305,15 @@ class LeaseActor(NodeActor[LeaseMessage]):
         answers: list[tuple[int, int | EtcdError]] = []
         for token, lease in message.asks:
             ttl_s = self._lessor.renew(lease, now_s)
-            if ttl_s is not None and not self._lessor.checkpointed(lease):
+            may_be_revoked = not caught_up and lease in self._revocations
+            if ttl_s is not None and not may_be_revoked and not self._lessor.checkpointed(lease):
                 self._counters.renewed += 1
                 answers.append((token, ttl_s))
                 continue
             ask = message._replace(asks=((token, lease),))
-            if ttl_s is not None:
+            if may_be_revoked:
+                self._catch_up(ask)
+            elif ttl_s is not None:
                 self._clear(lease, ask)
             elif lease in self._lessor and message.may_forward:
                 # The lease has expired. Report that it does not exist only after its revocation.
@@ -306,10 +331,15 @@ class LeaseActor(NodeActor[LeaseMessage]):
     def _answer_times(self, message: TimeToLive, *, caught_up: bool = False) -> None:
         if not self._lessor.primary:
             self._forward(message)
-        elif message.lease in self._lessor or caught_up or self._has_waited(message):
+        elif caught_up or self._has_waited(message) or self._is_current(message):
             message.reply_to.tell(Reply(message.token, self._times(message.lease)))
         else:
             self._catch_up(message)
+
+    def _is_current(self, ask: TimeToLive) -> bool:
+        """Whether unapplied entries cannot change the response. An etcd also takes the lease's keys from it."""
+        is_from_etcd = not ask.may_forward and ask.deferral is None
+        return ask.lease in self._lessor and ask.lease not in self._revocations and not is_from_etcd
 
     def _catch_up(self, ask: KeepAlive | TimeToLive) -> None:
         """Answer *ask* when all that is committed now is applied."""
@@ -328,7 +358,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
             deferral is not None and deferral.term == self._role.term and deferral.round <= self._rounds.applied_round
         )
 
-    def _answer_unknown(self, message: AppliedIndex) -> None:
+    def _answer_caught_up(self, message: AppliedIndex) -> None:
         for ask in self._rounds.take_applied(message.index):
             if isinstance(ask, KeepAlive):
                 self._renew(ask, caught_up=True)
@@ -376,7 +406,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
     def _propose_checkpoints(self, checkpoints: Sequence[Checkpoint]) -> None:
         # Propose it only in this term: after a change of leader, it would shorten a lease that the next leader has
         # renewed.
-        request_id = self._proposals.propose(_checkpoint_request(checkpoints), led_term=self._role.term)
+        shortened = [lease for lease, remaining_s in checkpoints if remaining_s]
+        request_id = self._proposals.propose(
+            _checkpoint_request(checkpoints), led_term=self._role.term, leases=[shortened]
+        )
         self._checkpoints.proposed(request_id, checkpoints)
 
     def _revoke_expired(self, now_s: float) -> None:
@@ -389,9 +422,10 @@ class LeaseActor(NodeActor[LeaseMessage]):
         if self._rules.enabled:  # a lease may have keys of any user
             header.username, header.auth_revision = ROOT_USER, self._rules.revision
         requests = [InternalRaftRequest(header=header, lease_revoke=LeaseRevokeRequest(ID=lease)) for lease in expired]
+        ended = [[] if self._lessor.is_overdue(lease, now_s) else [lease] for lease in expired]
         # Propose it only in this term: after a change of leader, it would revoke leases that the next leader has
         # renewed.
-        self._proposals.propose(*requests, led_term=self._role.term)
+        self._proposals.propose(*requests, led_term=self._role.term, leases=ended)
 
 
 def _checkpoint_request(checkpoints: Sequence[Checkpoint]) -> InternalRaftRequest:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.peer_transport import SetPeerClient
-from actcd.actors.messages.raft import PeerGone
+from actcd.actors.messages.raft import PeerGone, RevocationsLogged
 from actcd.actors.messages.serve import AuthEvent, Completed, ProposalsDropped, ReadIndexResult
 from actcd.core.lease.lease_events import LeaseEvent
 
@@ -82,4 +82,5 @@ LeaseMessage = (
     | Collect
     | ReadIndexResult
     | AppliedIndex
+    | RevocationsLogged
 )

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.raft.messages import ConfChange, ConfChangeV2, Message
     from actcd.core.raft.node import RaftNode
-    from actcd.core.types import Index, MemberId, RequestId, Term
+    from actcd.core.types import Index, LeaseId, MemberId, RequestId, Term
 
 
 class Propose(NamedTuple):
@@ -31,6 +31,8 @@ class Propose(NamedTuple):
     led_term: Term | None = None
     """If set, only the leader of this term may make these proposals. They are rejected if this member does not lead the
     term, and never forwarded."""
+    leases: Sequence[Sequence[LeaseId]] = ()
+    """If set, the leases that each proposal ends or shortens. It is rejected if one of their ids is granted again."""
 
 
 class ProposeConfChange(NamedTuple):
@@ -167,6 +169,24 @@ class ObserveRole(NamedTuple):
     observer: Address[SoftState]
 
 
+class RevocationsLogged(NamedTuple):
+    """To LeaseActor: this leader has appended revocations of these leases, at these indexes."""
+
+    revocations: Sequence[tuple[LeaseId, Index]]
+
+
+class ObserveRevocations(NamedTuple):
+    """While this member leads, notify *observer* of the revocations of leases that enter the log."""
+
+    observer: Address[RevocationsLogged]
+
+
+class RevocationsSeen(NamedTuple):
+    """From LeaseActor: its further proposals consider the revocations up to *applied*."""
+
+    applied: Index
+
+
 RaftMessage = (
     Propose
     | ProposeConfChange
@@ -190,6 +210,8 @@ RaftMessage = (
     | LeaderUnreached
     | ObserveLag
     | ObserveRole
+    | ObserveRevocations
+    | RevocationsSeen
     | MembershipUpdate
     | PeerActivityUpdate
     | Tick

@@ -23,6 +23,7 @@ from actcd.actors.messages.raft import (
     LeaderUnreached,
     LogSpaceUpdate,
     ObserveLag,
+    ObserveRevocations,
     ObserveRole,
     PeerGone,
     Propose,
@@ -31,6 +32,7 @@ from actcd.actors.messages.raft import (
     RaftMessage,
     ReadIndex,
     ReportUnapplied,
+    RevocationsSeen,
     SetTransport,
     SnapshotInstalled,
     SnapshotStatus,
@@ -45,6 +47,7 @@ from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.raft.events import log_event
 from actcd.actors.raft.failover_log import FailoverLog
 from actcd.actors.raft.history_check import HistoryCheck, expect_no_other_leader
+from actcd.actors.raft.lease_entries import LeaseEntries
 from actcd.actors.raft.proposals import Proposals
 from actcd.actors.raft.punctuality import PING, Punctuality
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
@@ -91,8 +94,8 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
     """Runs the raft core.
 
     Owns: the core with the log in memory; proposals without an outcome; pending ReadIndex rounds; observers of the
-    leader. Tells: WalActor, ApplyActor, PeerTransportActor, the senders of requests. Fails when: the core detects an
-    inconsistency, or this member or its peers have lost data (DataLost).
+    leader. Tells: WalActor, ApplyActor, PeerTransportActor, LeaseActor, the senders of requests. Fails when: the core
+    detects an inconsistency, or this member or its peers have lost data (DataLost).
     """
 
     def __init__(
@@ -123,7 +126,8 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._retention = Retention(node, catch_up_entries, quota_bytes, tick_s)
         self._logger = logger
         self._drain_scheduled = False
-        self._proposals = Proposals(node, math.ceil(held_s_max / tick_s), is_new=is_new)
+        self._lease_entries = LeaseEntries(node)
+        self._proposals = Proposals(node, self._lease_entries, math.ceil(held_s_max / tick_s), is_new=is_new)
         self._reads: dict[int, ReadIndex] = {}
         self._read_context = first_read_context
         self._transport: Address[Send] | None = None
@@ -215,6 +219,11 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 self._failover_log.connected = self._reach.dialled = frozenset(message.since_s)
             case LeaderUnreached():
                 self._reach.note_unreached(message.term)
+            case RevocationsSeen():
+                self._lease_entries.seen = message.applied
+            case ObserveRevocations():
+                self._lease_entries.observer = message.observer
+                self._lease_entries.scan()
             case SetTransport():
                 self._transport = message.transport
                 if self._cluster_id:
@@ -346,6 +355,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 self._update_wal()
         self._notice_role()
         if ready.must_sync:  # the other members and the disk work while entries are applied
+            self._lease_entries.scan()
             self._send(ready.messages)
             self._write(ready)
             self._hand_out(ready)
@@ -411,6 +421,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
             self._last_leader = role.leader
             self._leader_changes += 1
         self._role = role
+        self._lease_entries.reset()
         self._reads.clear()  # the requesters will start new rounds
         for observer in self._observers:
             observer.tell(role)

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from actcd.actors.messages.raft import Propose
+    from actcd.actors.raft.lease_entries import LeaseEntries
     from actcd.actors.runtime.address import Address
     from actcd.core.raft.node import RaftNode
     from actcd.core.raft.ready import Ready
@@ -38,11 +39,12 @@ class Proposals:
     Proposals reach raft in the order of their arrival. A lease's checkpoint and its clearing depend on that.
     """
 
-    def __init__(self, node: RaftNode, ticks_max: int, *, is_new: bool) -> None:
+    def __init__(self, node: RaftNode, lease_entries: LeaseEntries, ticks_max: int, *, is_new: bool) -> None:
         """Proposers wait for at most *ticks_max*."""
         self.is_new = is_new
         """Whether this member has only its initial log, and must not propose yet."""
         self._node = node
+        self._lease_entries = lease_entries
         self._ticks_max = ticks_max
         self._tick_count = 0
         self._gathered: list[Propose] = []
@@ -76,6 +78,8 @@ class Proposals:
             gathered, self._gathered, self._gathered_bytes = self._gathered, [], 0
             for message in gathered:
                 self._propose_or_hold(message)
+        if not self._held and not self._gathered:
+            self._lease_entries.forget_seen()
 
     def note_sync(self) -> None:
         self._is_gathering = True
@@ -133,14 +137,29 @@ class Proposals:
         if led_term is not None and (node.role is not Role.LEADER or node.term != led_term):
             _refuse(message, ProposalDropped)
             return True
-        result = ProposeResult.NO_LEADER if self.is_new else node.propose([data for _, data in message.proposals])
+        datas = [data for _, data in message.proposals]
+        outdated: list[RequestId] = []
+        if message.leases:
+            outdated = self._outdated(message)
+            datas = [data for request_id, data in message.proposals if request_id not in outdated]
+        result = ProposeResult.NO_LEADER if self.is_new else node.propose(datas)
         if result is ProposeResult.NO_LEADER or result is ProposeResult.TRANSFERRING:
             return False
         if not result.accepted:
             _refuse(message, NoSpace if result is ProposeResult.DISK_FULL else ProposalDropped)
+        elif outdated:
+            message.refuse_to.tell(ProposalsDropped(outdated, ProposalDropped()))
         elif led_term is None and len(node.progress) != 1:  # a cluster of one loses no proposals
             self._open.add(message.proposals, message.refuse_to, node.term, self._tick_count)
         return True
+
+    def _outdated(self, message: Propose) -> list[RequestId]:
+        """Return the proposals that may hit a new lease with the id of the one that they are meant for."""
+        return [
+            request_id
+            for (request_id, _), leases in zip(message.proposals, message.leases, strict=True)
+            if self._lease_entries.is_any_granted_again(leases)
+        ]
 
 
 def _size_bytes(message: Propose) -> int:

@@ -111,7 +111,7 @@ class ProposalQueue:
             self._dequeue(self._now_s())
         if self._batch:
             batch, self._batch = self._batch, []
-            self._raft.tell(make_tuple(Propose, (batch, self._proposer, None)))
+            self._raft.tell(make_tuple(Propose, (batch, self._proposer, None, ())))
 
     def _dequeue(self, now_s: float) -> None:
         queued = self._queued

@@ -9,7 +9,7 @@ from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutco
 from actcd.actors.messages.common import Reply, SoftState
 from actcd.actors.messages.lease import KeepAlive, ListLeases, TimeToLive
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse, SetPeerClient
-from actcd.actors.messages.raft import ObserveRole, PeerGone, Propose, ReadIndex
+from actcd.actors.messages.raft import ObserveRevocations, ObserveRole, PeerGone, Propose, ReadIndex
 from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.read_index import ROUND_RETRY_S
 from actcd.core.errors import NoLeader, NotPrimaryLessor, ProposalDropped, RequestTimeout
@@ -32,7 +32,7 @@ def leases() -> Leases:
 def test_it_observes_leases_and_roles(leases: Leases) -> None:
     """The response contains the leases from before the start."""
     assert [type(message) for message in leases.apply.messages] == [ObserveOutcomes, ObserveLeases, ObserveAuth]
-    assert [type(message) for message in leases.raft.messages] == [ObserveRole]
+    assert [type(message) for message in leases.raft.messages] == [ObserveRole, ObserveRevocations]
 
 
 def test_a_renewal_restarts_the_ttl(leases: Leases) -> None:

@@ -26,6 +26,10 @@ EXPIRIES_PER_S_MAX = 750
 STEP_LEASES_MAX = 3000
 """Maximum number of leases that one step visits. A million at once would delay heartbeats, and depose the leader."""
 
+OVERDUE_S = 20.0
+"""This long after its expiry, a lease is revoked even if its id seems to be granted again. Otherwise a user without
+permissions could keep it, with a stream of revocations and grants that all fail."""
+
 _STALE_ENTRIES_MAX = 1000
 """A heap is rebuilt when it has this many more entries than twice the number of leases."""
 
@@ -224,6 +228,10 @@ class Lessor:
                 due.append(lease_id)
                 self._in_flight[lease_id] = now_s + self._retry_s
         return due
+
+    def is_overdue(self, lease_id: LeaseId, now_s: float) -> bool:
+        """Return whether a lease from `expired` has outlived its time by OVERDUE_S."""
+        return now_s - self._leases[lease_id].expiry_s >= OVERDUE_S
 
     def due_checkpoints(self, now_s: float, limit: int) -> list[Checkpoint]:
         """Return at most *limit* checkpoints to propose now.

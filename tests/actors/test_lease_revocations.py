@@ -1,0 +1,120 @@
+"""A leader whose log has a revocation that it has not applied: LeaseActor's responses, and RaftActor's part."""
+
+from __future__ import annotations
+
+import pytest
+
+from actcd.actors.messages.common import Reply
+from actcd.actors.messages.lease import AppliedIndex, TimeToLive
+from actcd.actors.messages.raft import ObserveRevocations, Propose, RevocationsLogged, RevocationsSeen, Step
+from actcd.actors.messages.serve import ProposalsDropped
+from actcd.core.lease.lease_events import Granted, Promote, Revoked
+from actcd.core.lease.lessor import OVERDUE_S
+from actcd.core.raft.messages import MessageType
+from actcd.core.raft.role import bare_entry
+from actcd.proto.raft_internal_pb2 import InternalRaftRequest
+from tests.actors.lease_rig import INTERVAL_S, LONG_S, A, B, Leases, role
+from tests.actors.raft_rig import leading_three
+from tests.unit.core.raft.nodes import message
+
+TTL_S = 10
+INDEX = 7
+REVOKE = InternalRaftRequest(lease_revoke={"ID": A}).SerializeToString()
+GRANT = InternalRaftRequest(lease_grant={"ID": A, "TTL": TTL_S}).SerializeToString()
+
+
+@pytest.fixture
+def leases():
+    made = Leases()
+    made.lead((A, TTL_S), (B, TTL_S))
+    made.dispatcher.tell(made.actor, RevocationsLogged([(A, INDEX)]))
+    return made
+
+
+@pytest.mark.parametrize(
+    ("effects", "ttl_s"),
+    [([Revoked([A])], 0), ([Revoked([A]), Granted([(A, 60)])], 60), ([], TTL_S)],
+    ids=["revoked", "granted again", "denied"],
+)
+def test_only_requests_about_that_lease_wait_for_the_effect(leases, effects, ttl_s):
+    leases.renew((1, A), (2, B))
+    leases.dispatcher.tell(leases.actor, TimeToLive(3, A, leases.asker))
+    leases.catch_up(applied=INDEX - 1, index=INDEX)
+    assert leases.renewed() == [(2, TTL_S)]
+    assert not leases.asker.of(Reply)
+    leases.dispatcher.tell(leases.actor, *effects)
+    leases.catch_up(applied=INDEX, index=INDEX)
+    assert leases.renewed() == [(2, TTL_S), (1, ttl_s)]
+    assert [reply.outcome.granted_s for reply in leases.asker.of(Reply)] == [ttl_s]
+
+
+def test_an_applied_revocation_is_forgotten_even_if_it_failed(leases):
+    leases.dispatcher.tell(leases.actor, AppliedIndex(INDEX))
+    leases.pass_time(0.1)
+    leases.renew((1, A))
+    assert leases.renewed() == [(1, TTL_S)]
+    assert leases.raft.of(RevocationsSeen) == [RevocationsSeen(INDEX)]
+
+
+def test_a_revocation_of_an_earlier_term_delays_no_renewal(leases):
+    leases.dispatcher.tell(leases.actor, role(is_leader=True, term=4), Promote(4))
+    leases.renew((1, A))
+    assert leases.renewed() == [(1, TTL_S)]
+
+
+def test_an_etcd_gets_the_remaining_time_after_all_committed_entries(leases):
+    """They may attach keys, which it takes from the response."""
+    leases.dispatcher.tell(leases.actor, TimeToLive(1, B, leases.asker, may_forward=False))
+    assert not leases.asker.of(Reply)
+    leases.catch_up()
+    assert len(leases.asker.of(Reply)) == 1
+
+
+def test_checkpoints_and_expiries_name_their_lease_until_it_is_overdue():
+    leases = Leases(checkpoint_s=INTERVAL_S)
+    leases.lead((A, LONG_S))
+    for length_s in (INTERVAL_S, LONG_S - INTERVAL_S + 2, OVERDUE_S):
+        leases.pass_time(length_s)
+    assert [each.leases for each in leases.raft.of(Propose)] == [[[A]], [[A]], [[]]]
+
+
+@pytest.fixture
+def raft():
+    """A leader that is writing a follower's revocation of A."""
+    made = leading_three()
+    made.tell(ObserveRevocations(made.asker))
+    made.tell(Step([message(MessageType.PROPOSE, entries=(bare_entry(REVOKE),))]))
+    assert made.asker.take() == [RevocationsLogged([(A, made.node.log.last)])]
+    return made
+
+
+def expire(raft):
+    raft.tell(Propose([(1, b"end of A"), (2, b"end of B")], raft.asker, raft.node.term, [[A], [B]]))
+
+
+def last_two(raft):
+    raft.sync()
+    log = raft.node.log
+    return [entry.data for entry in log.entries(log.last - 1, log.last + 1)]
+
+
+def test_a_waiting_expiry_is_dropped_alone_if_its_id_is_granted_again(raft):
+    raft.tell(Propose([(3, GRANT)], raft.asker))
+    expire(raft)
+    raft.tell(RevocationsSeen(raft.node.log.last))
+    assert last_two(raft) == [GRANT, b"end of B"]
+    assert [each.request_ids for each in raft.asker.of(ProposalsDropped)] == [[1]]
+
+
+def test_a_revocation_without_a_grant_drops_no_expiry(raft):
+    expire(raft)
+    assert last_two(raft) == [b"end of A", b"end of B"]
+
+
+def test_the_new_lease_can_expire(raft):
+    revoked_index = raft.node.log.last
+    raft.tell(Propose([(3, GRANT)], raft.asker))
+    raft.sync()
+    raft.tell(RevocationsSeen(revoked_index))
+    expire(raft)
+    assert last_two(raft) == [b"end of A", b"end of B"]
