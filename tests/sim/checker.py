@@ -10,9 +10,12 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.core.apply.entry_kinds import ENTRY_FIELDS
 from actcd.core.mvcc.key_encoding import RECORDS, Bucket, record_revision
+from actcd.core.raft.messages import EntryType
 from actcd.core.raft.role import Role
 from actcd.core.types import Index
+from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.testing.history.revisions import Failure
 from tests.sim.store import APPLIED_INDEX
 from tests.sim.store_model import StoreModel
@@ -61,6 +64,8 @@ class RaftChecks:
         self.leaders: dict[Term, str] = {}
         self._entries: dict[tuple[int, int], Place] = {}
         self._seen: dict[str, Seen] = {}
+        self._checkpoint_ids: dict[Term, int] = {}
+        """The request id of each term's last entry with checkpoints."""
 
     def restarted(self, member: SimMember) -> None:
         """Reset the state of *member*, which has restarted and lost its memory."""
@@ -103,6 +108,8 @@ class RaftChecks:
         for entry in log.entries(index + 1, log.last + 1):
             previous = log.term(Index(entry.index - 1)) or 0
             place = Place(_digest(entry), previous)
+            if (entry.index, entry.term) not in self._entries:
+                self._check_order(member, entry)
             known = self._entries.setdefault((entry.index, entry.term), place)
             if known != place:
                 raise Failure(f"{member.name} has a different entry at index {entry.index}, term {entry.term}")
@@ -110,6 +117,14 @@ class RaftChecks:
         for gone in range(log.last + 1, seen.last + 1):
             seen.terms.pop(gone, None)
         seen.last = log.last
+
+    def _check_order(self, member: SimMember, entry: Entry) -> None:
+        """Checkpoints and their clearings must enter the log in the order in which the leader has proposed them."""
+        if entry.type is EntryType.NORMAL and ENTRY_FIELDS.get(entry.data[:1]) == "lease_checkpoint":
+            request_id = InternalRaftRequest.FromString(entry.data).header.ID
+            if request_id < self._checkpoint_ids.get(entry.term, 0):
+                raise Failure(f"{member.name} let a later proposal overtake the checkpoints at index {entry.index}")
+            self._checkpoint_ids[entry.term] = request_id
 
     def _check_commit(self, member: SimMember, node: RaftNode, seen: Seen) -> None:
         if node.commit < seen.commit:

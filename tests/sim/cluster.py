@@ -26,6 +26,7 @@ from tests.sim.membership import MembershipNemesis
 from tests.sim.model import Model
 from tests.sim.mutants import NONE, PLANTS
 from tests.sim.network import Network
+from tests.sim.reused_leases import LeaseReuser
 from tests.sim.schedule import Schedule, Trace
 from tests.sim.settings import LIVENESS_S, SAFETY_S, Settings, dispatcher, from_seed
 from tests.sim.users import Users
@@ -45,6 +46,9 @@ SALT = b"$2a$04$simulatedsimulatedsime"
 
 LEADERLESS_S = 5.0
 """Time after which all members have noticed that the leader is gone."""
+
+FIRST_REUSED_LEASE = 1
+"""The ids of the other clients' leases begin at 2^32."""
 
 LEASES_OVERDUE_S = 5.0
 """How long an expired lease may still exist.  A new leader extends each lease by an election timeout."""
@@ -127,7 +131,9 @@ class Cluster:
 
     def run(self) -> None:
         """Run both phases.  Raises Failure."""
+        reuser = LeaseReuser(self, FIRST_REUSED_LEASE, self.members)
         self.schedule.run_until(SAFETY_S)
+        reuser.stop()
         self.schedule.note("", "faults end")
         self.faults.end()
         answers = [client.answered_ok for client in self.clients]
@@ -154,6 +160,9 @@ class Cluster:
             self.faults.start(member)
         self._settle("a last restart")
         self._check_refused()
+        if self.operator is not None and self.settings.shrinks:
+            self.operator.shrink_to_one()
+            self._settle("shrinking to one member")
 
     def _settle(self, after: str) -> None:
         if not self.schedule.run_until(self.schedule.now_s + LIVENESS_S, lambda: not self._unsettled()):

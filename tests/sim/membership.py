@@ -9,7 +9,9 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING
 
+from actcd.net.rpc import Code
 from actcd.proto.rpc_pb2 import MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest
+from actcd.testing.history.revisions import Failure
 from tests.sim.connections import Call
 from tests.sim.member import number_of, peer_urls
 
@@ -18,6 +20,7 @@ if TYPE_CHECKING:
     from actcd.core.membership.member import Member as Listed
     from actcd.net.rpc import Status
     from tests.sim.cluster import Cluster
+    from tests.sim.member import SimMember
 
 LOOKS_S = (0.2, 1.5)
 """Interval between two looks at the cluster."""
@@ -26,6 +29,9 @@ PATIENCE_S = 8.0
 MEMBERS_MAX = 6
 VOTERS_MIN = 3
 """Voters that remain after every removal, so that the cluster survives further crashes."""
+SHRUNK_VOTERS_MIN = 2
+"""The same in seeds that shrink.  They lose no disk, because two voters cannot replace one."""
+REMOVAL_ATTEMPTS_MAX = 5
 PROMOTIONS = 0.5
 """Probability that the operator tries to promote an existing learner."""
 CHANGES = 0.3
@@ -56,6 +62,28 @@ class MembershipNemesis:
             return f"members {listed} are listed, but {present} exist"
         learners = [member.hex_id for member in known.members if member.is_learner]
         return f"{learners} are learners" if learners else ""
+
+    def shrink_to_one(self) -> None:
+        """Remove all members but one, which loses power as soon as it has acknowledged a removal.  Raises Failure."""
+        cluster = self._cluster
+        last, *others = self._random.sample(cluster.members, len(cluster.members))
+        for member in others:
+            self.removing.add(member.id)
+            if not any(self._is_removed_at(last, member.id) for _ in range(REMOVAL_ATTEMPTS_MAX)):
+                raise Failure(f"{last.name} does not remove {member.name}")
+            cluster.retired(member)
+            cluster.faults.fell(last, power=True)
+
+    def _is_removed_at(self, asked: SimMember, member: int) -> bool:
+        """Let the connections become steady, request a removal, and wait for the response."""
+        schedule = self._cluster.schedule
+        schedule.run_until(schedule.now_s + PATIENCE_S)
+        codes = []
+        payload = MemberRemoveRequest(ID=member).SerializeToString()
+        method = "/etcdserverpb.Cluster/MemberRemove"
+        Call(self._cluster, asked, method, "operator", payload, lambda status, _: codes.append(status.code))
+        schedule.run_until(schedule.now_s + PATIENCE_S, lambda: bool(codes))
+        return Code.OK in codes or Code.NOT_FOUND in codes
 
     def _known(self) -> Membership | None:
         """Return the latest membership that any running process knows."""
@@ -99,11 +127,15 @@ class MembershipNemesis:
         members, random = self._cluster.members, self._random
         voting = {each.id for each in known.members if not each.is_learner}
         voters = [member for member in members if member.id in voting]
-        match random.choice(("add", "learn", "remove", "lose")):
+        removals = ("shrink", "shrink", "shrink") if self._cluster.settings.shrinks else ("remove", "lose")
+        match random.choice(("add", "learn", *removals)):
             case "add" | "learn" as how if len(known.members) < MEMBERS_MAX:
                 self._add(known, learns=how == "learn")
             case "remove" if len(voters) > VOTERS_MIN:
                 self._remove(random.choice(members).id)
+            case "shrink" if len(voters) > SHRUNK_VOTERS_MIN:
+                undecided = [member for member in members if member.id in self.removing]  # may still take effect
+                self._remove(random.choice(undecided or members).id)
             case "lose" if len(voters) >= VOTERS_MIN and all(member.running for member in members):
                 # Every majority has at least one member more than necessary, so no committed entry is lost.
                 random.choice(voters).lose_disk()

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.messages.common import Tick
-from actcd.actors.messages.raft import Propose, ReadIndex
+from actcd.actors.messages.raft import ObserveRevocations, Propose, ReadIndex
 from actcd.actors.messages.serve import ReadIndexResult
 from actcd.actors.messages.wal import Append, SaveSnapshot
 from actcd.actors.raft.actor import RaftActor
@@ -91,6 +92,31 @@ class CheckpointBeforeCommit:
             if told:
                 proposer: Address[Any] = message.refuse_to
                 proposer.tell(Checkpointed(told))
+
+
+class HideRevocations:
+    """A RaftActor that does not report the revocations in its log."""
+
+    def __init__(self, actor: NodeActor[Any]) -> None:
+        self._raft = actor.actor_ref
+
+    def tell(self, message: Any) -> None:
+        if not isinstance(message, ObserveRevocations):
+            self._raft.tell(message)
+
+
+def overtake_gathered(actor: Any) -> Address[Any]:
+    """Let a RaftActor pass a proposal to raft ahead of the gathered ones, if their sync has just ended."""
+    proposals = actor._proposals
+    gather = proposals.add
+    proposals.add = lambda message: gather(message) if proposals._may_gather() else proposals._propose_or_hold(message)
+    return actor.actor_ref
+
+
+def leave_members_unsynced(actor: Any) -> Address[Any]:
+    """Let an ApplyActor treat a change of members like any other entry."""
+    actor._sync_members = lambda effects: effects.outcomes
+    return actor.actor_ref
 
 
 class EntriesBehindSnapshot:
@@ -325,6 +351,31 @@ PLANTS = {
         {"members": 3, "clients": 6, "think_s": 0.1, "lease_ttls_s": (8, 12), "lease_checkpoint_s": 6.0, "grants": 0.2},
         RaftActor,
         CheckpointBeforeCommit,
+    ),
+    "renew-revoked-leases": Mutant(
+        (("slow_disk", 1.0),), {**RESPONSIVE, "members": 3, "clients": 2, "think_s": 0.2}, RaftActor, HideRevocations
+    ),
+    "overtake-checkpoints": Mutant(
+        (),
+        {
+            **RESPONSIVE,
+            "members": 3,
+            "clients": 8,
+            "think_s": 0.02,
+            "sync_s": 0.02,
+            "hop_s": 0.003,
+            "lease_ttls_s": (8, 12),
+            "lease_checkpoint_s": 1.0,
+            "grants": 0.2,
+        },
+        RaftActor,
+        overtake_gathered,
+    ),
+    "leave-members-unsynced": Mutant(
+        (),
+        {"members": 3, "clients": 2, "think_s": 0.5, "changes_members": True, "shrinks": True},
+        ApplyActor,
+        leave_members_unsynced,
     ),
     "entries-behind-snapshot": Mutant(
         (("isolate_leader", 0.4),),

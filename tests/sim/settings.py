@@ -34,6 +34,7 @@ THINKS_AMONG_MANY_S = 0.05
 STRICT_SHARE = 0.3
 CHANGING_SHARE = 0.3
 """Fraction of the seeds with several members in which the membership changes."""
+SHRINKING_SHARE = 0.5
 
 
 AUTHENTICATES_SHARE = 0.3
@@ -81,6 +82,8 @@ class Settings:
     max_snapshots: int
     max_wals: int
     changes_members: bool
+    shrinks: bool
+    """Whether changes of members go down to two voters during the faults, and to one after them."""
     changes_strictly: bool
     """Whether members are added only if all others have been connected for some time.  With faults, that is rare."""
     authenticates: bool
@@ -147,6 +150,7 @@ def from_seed(seed: int) -> Settings:
         max_snapshots=disks.choice((1, 2, 5)),
         max_wals=disks.choice((1, 2, 5)),
         changes_members=members > 1 and Random(f"membership {seed}").random() < CHANGING_SHARE,
+        shrinks=Random(f"shrinks {seed}").random() < SHRINKING_SHARE,
         changes_strictly=Random(f"strictly {seed}").random() < STRICT_SHARE,
         authenticates=Random(f"authenticates {seed}").random() < AUTHENTICATES_SHARE,
         segment_size_bytes=random.choice((4096, 65536)),

@@ -50,7 +50,8 @@ class Contender:
 
     def _healthy(self):
         run = self._run
-        return run.random.choice([each for each in run.cluster.members if each not in run.sick | run.delayed])
+        healthy = [each for each in run.cluster.members if each not in run.sick | run.delayed]
+        return run.random.choice(healthy or run.cluster.members)
 
     def _call(self, member, *, is_retry):
         run, since_s, is_lock = self._run, self._run.now_s, self._run.random.random() < 0.5

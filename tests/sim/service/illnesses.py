@@ -4,11 +4,18 @@ from __future__ import annotations
 
 from itertools import permutations
 
+from actcd.core.errors import LearnerNotReady
+from actcd.core.membership.strict_reconfig import HEALTHY_AFTER_S
+from actcd.proto import rpc_pb2 as pb
+from actcd.testing.history.revisions import Failure
 from tests.sim.service.clients import LateComers, expect_readiness
 
 ILLNESSES = {}
 SILENT_LEADER_S = 1.4
 """The time in which a leader is replaced that only stops sending."""
+TERMS_MAX = {3: 1, 5: 3}
+"""The terms that an election may take, by the number of members.  Four survivors can split their votes."""
+REUSERS_COUNT = 12
 
 
 def illness(delay_s=0.0, elections=(0,)):
@@ -161,6 +168,53 @@ def leader_disk_is_slow(run):
     run.excuse_recent_transfer()
     run.disks[run.leader].sync_s = 0.6
     run.wait(15.0)
+
+
+@illness(20.0, elections=(1,))
+def leader_dies_while_disks_are_slow(run):
+    """Calls that require a leader fail at all members meanwhile."""
+    run.sick = set(run.cluster.members)
+    run.sick_silence_s = run.bound_s
+    sync_s = run.random.choice((0.5, 0.8, 0.95, 1.4))
+    for disk in run.disks.values():
+        disk.sync_s = sync_s
+    run.wait(run.random.uniform(0.0, sync_s))
+    run.leader.end(power=run.random.choice((True, False)))
+    terms_count = run.await_successor() - run.leader.raft.term
+    if terms_count > TERMS_MAX[len(run.cluster.members)]:
+        raise Failure(f"with syncs of {sync_s} s, an election took {terms_count} terms")
+    run.wait(sync_s)
+
+
+# -- a leader that applies last ----------------------------------------------------------------------------------------
+
+
+@illness()
+def leases_are_reused_ahead_of_the_leader(run):
+    run.sick = {run.leader}
+    run.disks[run.leader].sync_s = run.random.choice((0.05, 0.4))
+    reusers = [run.reuse_lease() for _ in range(REUSERS_COUNT)]
+    run.wait(5.0)
+    for reuser in reusers:
+        reuser.stop()
+
+
+@illness()
+def members_change_ahead_of_the_leader(run):
+    def expect(method, request, error=""):
+        status, message = run.call(run.follower, f"Cluster/{method}", request)
+        if status.message != error:
+            raise Failure(f"{method} returned {status.message!r} instead of {error!r}")
+        return message
+
+    run.wait(HEALTHY_AFTER_S)
+    run.sick = {run.leader}
+    run.disks[run.leader].sync_s = 0.4
+    for host in ("m8", "m9"):
+        added = expect("MemberAdd", pb.MemberAddRequest(peerURLs=[f"http://{host}:2380"], isLearner=True))
+        learner = pb.MemberAddResponse.FromString(added).member.ID
+        expect("MemberPromote", pb.MemberPromoteRequest(ID=learner), LearnerNotReady.text)
+        expect("MemberRemove", pb.MemberRemoveRequest(ID=learner))
 
 
 # -- links -------------------------------------------------------------------------------------------------------------

@@ -26,6 +26,36 @@ def _refuse_when_behind(actor, message, notice_lag=ServeActor._notice_lag):
 
 
 PLANTS = {
+    "time-out-during-syncs": Plant(
+        "leader-dies-while-disks-are-slow",
+        "an election took",
+        "actcd.core.raft.node.RaftNode._waits_for_disk",
+        lambda node: node.disk_stalled or bool(node.writes and node.leader_id),
+    ),
+    "hurry-slow-voters": Plant(
+        "leader-dies-while-disks-are-slow", "an election took", "actcd.core.raft.candidate.VOTERS_SYNC_TIMEOUTS_MAX", 0
+    ),
+    "answer-for-revoked-leases": Plant(
+        "leases-are-reused-ahead-of-the-leader",
+        "has a TTL after its revocation",
+        "actcd.core.lease.revocations.Revocations.__contains__",
+        lambda *_: False,
+    ),
+    "expire-a-reused-id": Plant(
+        "leases-are-reused-ahead-of-the-leader",
+        "is gone, but was granted",
+        "actcd.core.lease.revocations.Revocations.is_granted_again",
+        lambda *_: False,
+    ),
+    "drop-an-early-change": Plant(
+        "members-change-ahead-of-the-leader",
+        "request timed out",
+        "actcd.core.raft.leader.Leader._is_early_change",
+        lambda *_: False,
+    ),
+    "judge-by-old-members": Plant(
+        "members-change-ahead-of-the-leader", "member not found", "actcd.actors.current_members.WAIT_S_MAX", 0
+    ),
     "wait-in-the-pipeline": Plant(
         "clients-return-with-ended-leases",
         "wait behind others",

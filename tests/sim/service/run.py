@@ -15,6 +15,7 @@ from actcd.proto import rpc_pb2 as pb
 from actcd.testing.history.revisions import Failure
 from tests.sim.cluster import Cluster
 from tests.sim.connections import Call
+from tests.sim.reused_leases import LeaseReuser
 from tests.sim.service.clients import SHORT_TTL_S, TTL_S, DyingHolder, Holder, Requests, Watcher
 from tests.sim.service.contenders import Contender
 from tests.sim.service.illnesses import ILLNESSES
@@ -31,6 +32,7 @@ REQUEST_TIMEOUT_S = 7.0
 MARGIN = 0.95
 """A member may react at this share of a threshold, because it counts ticks of its own clock."""
 REQUESTS_PER_S = 12
+IDS_PER_REUSER = 1 << 32
 BEHIND_S = 3.0
 LEADERLESS_S = 5.0
 """Times in which a member ends its watches when it is behind, and when it has no leader."""
@@ -163,11 +165,8 @@ class Run:
         self.sick_silence_s = BEHIND_S
 
     def _grant(self, ttl_s):
-        lease, answers = next(self._leases), []
-        request = pb.LeaseGrantRequest(ID=lease, TTL=ttl_s).SerializeToString()
-        method = "/etcdserverpb.Lease/LeaseGrant"
-        Call(self.cluster, self.cluster.members[0], method, "client", request, lambda *it: answers.append(it))
-        self._await(lambda: answers)
+        lease = next(self._leases)
+        self.call(self.cluster.members[0], "Lease/LeaseGrant", pb.LeaseGrantRequest(ID=lease, TTL=ttl_s))
         return lease
 
     def _await(self, is_done):
@@ -185,6 +184,23 @@ class Run:
     def wait(self, length_s):
         self.after(length_s, lambda: None)  # the schedule would jump past the end
         self.cluster.schedule.run_until(self.now_s + length_s, self._check)
+
+    def call(self, member, method, request):
+        """Wait for the response to one call, and return its status and message."""
+        answers = []
+        payload = request.SerializeToString()
+        Call(self.cluster, member, f"/etcdserverpb.{method}", "client", payload, lambda *it: answers.append(it))
+        self._await(lambda: answers)
+        return answers[0]
+
+    def await_successor(self):
+        """Wait until a follower leads, and has committed an entry of its term.  Return that term."""
+        nodes = [member.raft for member in self.followers]
+        self._await(lambda: any(it.role is Role.LEADER and it.log.matches(it.commit, it.term) for it in nodes))
+        return max(node.term for node in nodes)
+
+    def reuse_lease(self):
+        return LeaseReuser(self.cluster, next(self._leases) * IDS_PER_REUSER, self.followers)
 
     def delay(self, member, lengths_s, behind_s):
         """Return one of *lengths_s*, for which *member* will be delayed.  After *behind_s*, it counts as behind."""

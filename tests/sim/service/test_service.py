@@ -18,6 +18,9 @@ SAMPLE = (
     "disks-busy",
     "shared-storage-stalls",
     "leader-disk-hangs",
+    "leader-dies-while-disks-are-slow",
+    "leases-are-reused-ahead-of-the-leader",
+    "members-change-ahead-of-the-leader",
     "clients-return-with-ended-leases",
 )
 
