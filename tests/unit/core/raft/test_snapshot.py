@@ -249,3 +249,11 @@ def test_an_earlier_change_has_no_effect_while_a_snapshot_is_restored() -> None:
     assert node.apply_conf_change(ConfChange(ConfChangeType.REMOVE_NODE, MemberId(3))).voters == VOTERS
     drain(node)
     assert not node.awaits_snapshot(9)
+
+
+def test_a_late_snapshot_from_before_the_log_brings_no_removed_member_back():
+    node = make_node([1], compacted=(5, 1), commit=6, applied=6, voters=(1, 2))
+    late = Snapshot(SnapshotMetadata(ConfState((1, 2, 3)), 4, 1))
+    node.step(message(MessageType.SNAPSHOT, term=1, snapshot=late))
+    assert not drain(node).snapshots
+    assert (node.commit, node.conf_state.voters) == (6, (1, 2))
