@@ -36,7 +36,7 @@ from actcd.core.types import Index, MemberId, Term
 from actcd.proto import raft_pb2
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Iterable, Mapping, Sequence
 
     from actcd.core.raft.events import RaftEvent
     from actcd.core.raft.ready import ReadState, Ready
@@ -196,14 +196,18 @@ class ScenarioMember:
         if ready.snapshot or ready.entries or ready.hard_state or ready.after_sync:
             self.in_flight.append(ready)
         self._send(ready.messages)
-        for entry in ready.committed:
+        if ready.committed:
+            self.hand_out(ready.committed)
+        return ready
+
+    def hand_out(self, committed: Sequence[Entry]) -> None:
+        """Apply committed entries."""
+        for entry in committed:
             self.store.apply(entry)
             if entry.type is not EntryType.NORMAL:
                 self.node.apply_conf_change(decode_change(entry))
             self._listener.on_applied(self, entry)
-        if ready.committed:
-            self.node.applied_to(ready.committed[-1].index)
-        return ready
+        self.node.applied_to(committed[-1].index)
 
     def sync(self) -> bool:
         """Complete the oldest write in flight; return False if there is none."""

@@ -17,7 +17,7 @@ MARKS = {
     "archive": "needs an object store, or tests archives for minutes",
     "client": "tests the Python client as it is deployed",
     "upgrade": "needs an earlier release of actcd from git's history",
-    "reference": "needs another etcd than 3.5.1",
+    "reference": "needs another etcd than 3.5.1, or Go's raft",
     "extended": "is too slow for each change, or needs a program of the system",
     "e2e": "starts processes on loopback",
 }
@@ -31,6 +31,7 @@ FOLDERS = {
     "deploy": {"deploy"},
     "image": {"image"},
     "console": {"console"},
+    "mixed_raft": {"reference"},
     "e2e": set(MARKS) - {"deploy", "image", "console"},
 }
 """The suites that a folder of tests may contain. Other suites do not import the folder, which saves seconds."""
