@@ -124,6 +124,7 @@ nav:
       - internals/overload.md
       - internals/mvcc.md
       - internals/raft-loop.md
+      - internals/raft-deviations.md
       - internals/failover.md
       - internals/seats.md
       - internals/simulation.md
