@@ -100,18 +100,20 @@ class PreCandidate(_Campaign):
         """Start the real election."""
         self.node.become_candidate(transferred=False)
 
-    def notice_rival(self, request: Message) -> None:
+    def on_vote_request(self, request: Message) -> None:
         """Become a follower if the sender of *request* goes first; otherwise ask it again for a missing pre-vote.
 
-        The rival may have ignored the first request, because it still followed the leader.
+        The rival may have ignored the first request, because it still followed the leader. It withdraws at the second,
+        so it gets no response: after a slow sync, that would count in its next poll, and split the vote.
         """
         node = self.node
-        if request.type is not self.request or request.term != node.term + 1:
-            return
-        if not self.precedes(request):
+        is_rival = request.type is self.request and request.term == node.term + 1
+        if is_rival and not self.precedes(request):
             node.become_follower(node.term, NO_NODE)
-        elif request.sender not in self._votes:
+        elif is_rival and request.sender not in self._votes:
             node.send(self.request_to(request.sender, request.term))
+            return
+        super().on_vote_request(request)
 
     def _on_vote(self, message: Message) -> None:
         # A pre-vote granted for an earlier term does not count in this poll.
@@ -147,7 +149,7 @@ class Candidate(_Campaign):
         node = self.node
         return node.election_timeout + min(self._sync_ticks, VOTERS_SYNC_TIMEOUTS_MAX * node.config.election_ticks)
 
-    def notice_rival(self, request: Message) -> None:
+    def on_vote_request(self, request: Message) -> None:
         """Shorten the election timeout if this member goes first, because the vote may be split.
 
         This needs pre-vote. Without it, an early second attempt would depose a rival that has won.
@@ -155,6 +157,7 @@ class Candidate(_Campaign):
         node = self.node
         if request.type is self.request and node.config.pre_vote and self.precedes(request):
             node.election_timeout = min(node.election_timeout, node.election_elapsed + SPLIT_VOTE_TICKS)
+        super().on_vote_request(request)
 
     def made_durable(self, term: Term) -> None:
         """Count this member's own vote, which was written together with the new term."""

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.raft import confchange, events
 from actcd.core.raft.candidate import Candidate, PreCandidate
-from actcd.core.raft.election import answer_vote, ending_by, in_leader_lease
+from actcd.core.raft.election import ending_by, in_leader_lease
 from actcd.core.raft.follower import Follower
 from actcd.core.raft.lag import Lag
 from actcd.core.raft.leader import Leader
@@ -172,8 +172,7 @@ class RaftNode:
         elif message.term > self.term and not self._follow_higher_term(message):
             return
         if message.type in _VOTES:
-            self._behaviour.notice_rival(message)
-            answer_vote(self, message)
+            self._behaviour.on_vote_request(message)
         else:
             self._behaviour.step(message)
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING, ClassVar
 
+from actcd.core.raft.election import answer_vote
 from actcd.core.raft.messages import Entry, EntryType, Message, MessageType
 from actcd.core.types import Index, Term
 
@@ -101,8 +102,9 @@ class RoleBehaviour:
         """Return the time without a leader after which this member starts an election."""
         return self.node.election_timeout
 
-    def notice_rival(self, request: Message) -> None:
-        """React to another member's request for a vote or pre-vote, before it is answered."""
+    def on_vote_request(self, request: Message) -> None:
+        """Answer another member's request for a vote or pre-vote."""
+        answer_vote(self.node, request)
 
     def propose(self, entry_type: EntryType, datas: Sequence[bytes]) -> ProposeResult:
         """Append entries with these *datas* to the leader's log, all or none."""

@@ -56,13 +56,13 @@ def test_a_follower_neither_polls_nor_answers_polls_during_a_write():
 
 @pytest.mark.parametrize(("rivals_last", "role"), [(1, Role.PRE_CANDIDATE), (2, Role.FOLLOWER)])
 def test_one_of_two_pre_candidates_withdraws(rivals_last, role):
-    """The other asks again before it grants, so that its rival cannot win first."""
+    """The other asks again instead of granting, so that its rival cannot win first."""
     node = follower()
     node.report_gone(3)
     drain(node)
     node.step(message(MessageType.PRE_VOTE, term=2, log_term=1, index=rivals_last))
-    asked = [MessageType.PRE_VOTE] if role is Role.PRE_CANDIDATE else []
-    assert [each.type for each in drain(node).messages] == [*asked, MessageType.PRE_VOTE_RESPONSE]
+    sent = MessageType.PRE_VOTE if role is Role.PRE_CANDIDATE else MessageType.PRE_VOTE_RESPONSE
+    assert [each.type for each in drain(node).messages] == [sent]
     assert node.role is role
 
 
