@@ -33,10 +33,11 @@ CAUGHT_BY = {
     "checkpoint-before-commit": 10,
     "entries-behind-snapshot": 10,
     "hang-at-second-snapshot": 6,
-    "header-of-the-newest": 3,
     "keep-received-snapshots": 6,
-    "live-keys-last": 4,
+    "live-keys-last": 18,
+    "overtake-checkpoints": 2,
     "read-without-quorum": 3,
+    "renew-revoked-leases": 2,
     "revive-deleted-keys": 5,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
