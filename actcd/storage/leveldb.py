@@ -163,7 +163,7 @@ class LevelDbBackend(ReopeningWriter):
             self._merge_range(_FIRST_KEY, BEHIND_LAST_KEY)  # otherwise the deleted rows would count against the quota
 
     def size_bytes(self) -> int:
-        """See Backend."""
+        """Return the size of the current rows and record files."""
         return self._rows_bytes() + self.log.size_bytes()
 
     def size_in_use_bytes(self) -> int:
