@@ -5,6 +5,7 @@ Results go to standard output.  Progress goes to standard error, and only if tha
 
 from __future__ import annotations
 
+import shutil
 import sys
 import time
 from typing import TYPE_CHECKING, Protocol, Self
@@ -63,14 +64,15 @@ class Progress:
             return
         now_s = self._clock_s()
         if what != self._what:
-            self._what, self._began_s = what, now_s if self._what else self._began_s
+            self._what, self._began_s = what, now_s
         if now_s >= self._due_s:
             self._due_s = now_s + _REDRAW_S
             self._show(progress_line(what, count, total, now_s - self._began_s))
 
     def _show(self, line: str) -> None:
         self._is_shown = bool(line)
-        self._terminal.write(f"\r\x1b[K{line}")
+        width = shutil.get_terminal_size().columns - 1  # a wrapped line could not be replaced
+        self._terminal.write(f"\r\x1b[K{line[:width]}")
         self._terminal.flush()
 
 
@@ -84,8 +86,8 @@ def progress_line(what: str, count: int, total: int, elapsed_s: float) -> str:
         return f"{done}, {speed}"
     part = min(count / total, 1.0)
     filled = int(part * _BAR_WIDTH)
-    left_s = (total - count) / rate if rate > 0 else 0.0
-    return f"[{'#' * filled}{'.' * (_BAR_WIDTH - filled)}] {part:4.0%}  {done}, {speed}, {max(left_s, 0.0):.0f} s left"
+    line = f"[{'#' * filled}{'.' * (_BAR_WIDTH - filled)}] {part:4.0%}  {done}"
+    return f"{line}, {speed}, {max(total - count, 0) / rate:.0f} s left" if rate > 0 else line
 
 
 def table(names: Sequence[str], rows: Sequence[Sequence[str]], left: Sequence[int] = ()) -> str:

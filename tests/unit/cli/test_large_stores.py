@@ -64,11 +64,12 @@ def low_limit(many_files):
     ],
 )
 def test_a_command_succeeds_and_shows_a_bar_for_each_stage(line, stages, monkeypatch, capsys):
+    monkeypatch.setenv("COLUMNS", "200")
     monkeypatch.setattr(output, "QUIET_S", 0.0)
     monkeypatch.setattr(output, "_REDRAW_S", 0.0)
     monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
     assert run(line) == 0
     printed = capsys.readouterr()
-    shown = re.findall(r"% [^\r]*? ([a-z]+), ", printed.err)
+    shown = re.findall(r"% [^\r]*? ([a-z]+)[,\r]", printed.err)
     assert list(dict.fromkeys(shown)) == stages.split()
     assert "\r" not in printed.out

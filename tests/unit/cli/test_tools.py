@@ -241,6 +241,13 @@ def test_short_stages_do_not_postpone_the_progress() -> None:
     assert "500 B hashed" in terminal.text
 
 
+def test_the_progress_fits_into_one_row(monkeypatch) -> None:
+    monkeypatch.setenv("COLUMNS", "60")
+    terminal = FakeTerminal(is_terminal=True)
+    Progress(terminal, iter([0.0, QUIET_S]).__next__)("revisions written", 1_000_000, 3_000_000)
+    assert len(terminal.text.removeprefix("\r\x1b[K")) == 59
+
+
 def test_a_known_end_has_a_bar() -> None:
     """The line shows the progress, the speed and the remaining time."""
     assert progress_line("bytes", 250_000, 1_000_000, 0.5) == (
