@@ -1,7 +1,7 @@
 """ApplyActor: the state machine.
 
 Committed entries arrive in batches. Their effects are readable immediately, so responses, events and lease changes are
-sent to the waiting actors before anything is written to disk. Only a change of members is answered after a sync.
+sent to the waiting actors before anything is written to disk. Only the removal of a member is answered after a sync.
 Parts of this actor (actors/apply) write the store and do its other background work.
 
 Applying is a job of the scheduler. It may pause between two entries, and within a large one. Views ignore an unfinished
@@ -46,7 +46,7 @@ from actcd.core.apply.entry_failed import EntryFailed
 from actcd.core.apply.metrics import ApplyMetrics
 from actcd.core.metrics import Sample
 from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
-from actcd.core.raft.messages import ConfChange
+from actcd.core.raft.messages import ConfChange, ConfChangeType
 from actcd.core.tuples import make_tuple
 from actcd.core.types import Index, RequestId
 from actcd.override import override
@@ -348,13 +348,14 @@ class ApplyActor(NodeActor[_Message]):
         self._writer.applied()
 
     def _sync_members(self, effects: Effects) -> list[tuple[RequestId, bytes | EtcdError]]:
-        """Make changes of members durable, and send their results after that. Return the other results.
+        """Make changes of members durable, and send the results of removals after that. Return the other results.
 
-        The log's commit index is not synced. After a power loss, only the former majority could determine it again.
+        After a power loss, only the former majority could determine the commit index again, and a removal may end it.
         """
-        request_ids = {change.id for change in effects.conf_changes if isinstance(change, ConfChange)}
-        of_changes = [outcome for outcome in effects.outcomes if outcome[0] in request_ids]
-        self._writer.sync(partial(self._subscribers.complete, of_changes))
+        changes = [change for change in effects.conf_changes if isinstance(change, ConfChange)]
+        request_ids = {change.id for change in changes if change.type is ConfChangeType.REMOVE_NODE}
+        of_removals = [outcome for outcome in effects.outcomes if outcome[0] in request_ids]
+        self._writer.sync(partial(self._subscribers.complete, of_removals))
         return [outcome for outcome in effects.outcomes if outcome[0] not in request_ids]
 
     def _resume_after_install(self, index: Index) -> None:

@@ -41,7 +41,7 @@ from actcd.actors.runtime.actor import NodeActor
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.errors import NoSpace, UserEmpty
 from actcd.core.lease.lease_events import Checkpointed, Granted, LeaseEvent, Promote, Revoked
-from actcd.core.membership.change import add_member_change
+from actcd.core.membership.change import add_member_change, remove_member_change
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.range_reader import read_range
@@ -551,17 +551,27 @@ def test_a_change_of_members_reaches_raft_before_applied_passes_it(machine: Mach
     assert machine.journal == [ConfChangeApplied(change), Applied(Index(1))]
 
 
-def test_a_change_of_members_is_durable_before_its_response_and_delays_no_other(machine):
+def test_each_change_of_members_is_synced_and_only_a_removal_waits_for_that(machine):
+    def answered():
+        return {request_id for each in machine.of(Completed) for request_id, _ in each.outcomes}
+
+    def durable_index():
+        machine.work()
+        machine.backend.crash()
+        return Store.open(machine.backend).applied_index
+
     machine.tell(ObserveOutcomes(OWNER, machine.listener))
-    change = add_member_change(Member.new("m", ["http://127.0.0.1:1"], "t"))._replace(id=machine.log.ids.make())
-    machine.apply(machine.log.conf_change(change), machine.log.put(b"a"))
-    [of_put] = machine.of(Completed)
-    assert change.id not in dict(of_put.outcomes)
-    machine.work()
-    [_, of_change] = machine.of(Completed)
-    assert change.id in dict(of_change.outcomes)
-    machine.backend.crash()
-    assert Store.open(machine.backend).applied_index == 2
+    members = [Member.new(f"m{port}", [f"http://127.0.0.1:{port}"], "t") for port in (1, 2)]
+    additions = [add_member_change(member)._replace(id=machine.log.ids.make()) for member in members]
+    machine.apply(*map(machine.log.conf_change, additions))
+    assert len(answered()) == 2
+    assert durable_index() == 2
+    removal = remove_member_change(members[1].id)._replace(id=machine.log.ids.make())
+    machine.apply(machine.log.conf_change(removal), machine.log.put(b"a"))
+    assert len(answered()) == 3
+    assert removal.id not in answered()
+    assert durable_index() == 4
+    assert removal.id in answered()
 
 
 def test_an_invalid_change_is_reported_as_none(machine: Machine) -> None:
