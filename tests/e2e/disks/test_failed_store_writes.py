@@ -111,7 +111,8 @@ def test_a_member_continues_under_a_view_that_is_never_closed(tmp_path, program)
         assert client.kv.Range(COUNT, timeout=CALL_TIMEOUT_S).count == 1300
 
 
-def test_the_installation_of_a_snapshot_waits_for_space(tmp_path):
+@pytest.mark.parametrize(("stage", "free_bytes"), [("deletion", 512 << 10), ("import", 8 << 20)])
+def test_the_installation_of_a_snapshot_waits_for_space(tmp_path, stage, free_bytes):
     """Until then, the member serves its earlier state, and reports the alarm."""
     settings = {"snapshot-catchup-entries": 5, "heartbeat-interval": 200, "election-timeout": 2000}
     with ExitStack() as stack:
@@ -126,7 +127,7 @@ def test_the_installation_of_a_snapshot_waits_for_space(tmp_path):
         cluster.isolate(lagging)
         put_long_keys(leader, 5)
         lengthen_log(leader, BEHIND_ENTRIES)
-        opened, ballast = manifest_of(store), fill_except(store, 12 << 20)
+        opened, ballast = manifest_of(store), fill_except(store, free_bytes)
         cluster.heal()
         wait_for_line(lagging, WAITS)
         assert client.kv.Range(EVERYTHING, timeout=CALL_TIMEOUT_S).kvs == before
@@ -134,7 +135,8 @@ def test_the_installation_of_a_snapshot_waits_for_space(tmp_path):
         assert lagging.metric("etcd_server_snapshot_apply_in_progress_total") == 1
         ballast.unlink()
         wait_for_line(lagging, "applied a snapshot from the leader")
-        assert manifest_of(store) != opened
+        if stage == "deletion":  # an import writes records and rows in turn, so LevelDB's writes may all succeed
+            assert manifest_of(store) != opened
         cluster.wait_until_equal()
 
 

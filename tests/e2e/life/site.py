@@ -32,7 +32,7 @@ ALERTS = {
 
 
 class Site(ExitStack):
-    def __init__(self, folder, *, restores_on_start, is_full):
+    def __init__(self, folder, *, restores_on_start, is_full=False):
         """If it *is_full*, it has a small quota, and all programs have a shell's limit of open files."""
         super().__init__()
         self.is_full = is_full
