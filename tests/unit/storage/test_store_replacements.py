@@ -340,7 +340,10 @@ def test_a_received_snapshot_is_complete_or_absent_and_durable_once_it_is_kept(m
 
     moments = Moments(folder, look, monkeypatch)
     receive(folder, index, exported)
-    whole = exported.read_bytes() + sha256(exported.read_bytes()).digest()
+    [kept] = folder.glob("*.snap.db")
+    whole = kept.read_bytes()
+    assert whole.startswith(exported.read_bytes())
+    assert whole.endswith(sha256(whole[:-32]).digest())
     assert seen <= {(), (whole,)}
     seen.clear()
     moments.end()
