@@ -13,10 +13,12 @@ from actcd.actors.messages.state_questions import PinnedView
 from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core.alarms.copy_mark import COPY_MARK
 from actcd.core.alarms.corruption import PeerHash, PeerHashError
+from actcd.core.membership.lost_data import publications_in
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
 from actcd.services.http.peer_requests import (
     CONFIRMED_MEMBERS_PATH,
     HASH_PATH,
+    MEMBERS_PATH,
     decode_hash_response,
     decode_revision,
     encode_hash_request,
@@ -121,7 +123,7 @@ class MemberHashes:
 
         question = encode_hash_request(_LATEST if is_latest else revision)
         for member in asked:
-            self._get(member, HASH_PATH, question, partial(with_answer, member), timeout_s)
+            self._get_hash(member, question, partial(with_answer, member), timeout_s)
 
     def request_revision(
         self, cluster_id: int, member: MemberId, then: Callable[[int, bool], None], timeout_s: float
@@ -134,7 +136,7 @@ class MemberHashes:
         def with_members(answer: object) -> None:
             if isinstance(answer, PeerResponse):
                 has_caught_up = answer.status == HTTPStatus.OK
-                self._get(member, HASH_PATH, encode_hash_request(0), partial(with_hash, has_caught_up), timeout_s)
+                self._get_hash(member, encode_hash_request(0), partial(with_hash, has_caught_up), timeout_s)
             else:
                 with_hash(False, None)
 
@@ -146,6 +148,18 @@ class MemberHashes:
                 then(0, has_caught_up)
 
         self._get(member, CONFIRMED_MEMBERS_PATH, b"", with_members, timeout_s)
+
+    def _get_hash(self, member: MemberId, question: bytes, then: Callable[[object], None], timeout_s: float) -> None:
+        """Request a hash if *member* lists this one. One that was forced to be a new cluster keeps the old one's id."""
+
+        def with_members(answer: object) -> None:
+            listed = publications_in(answer.body) if isinstance(answer, PeerResponse) else {}
+            if listed is None or self._local in listed:
+                self._get(member, HASH_PATH, question, then, timeout_s)
+            else:
+                then(None)
+
+        self._get(member, MEMBERS_PATH, b"", with_members, timeout_s)
 
     def _get(self, member: MemberId, path: str, body: bytes, then: Callable[[object], None], timeout_s: float) -> None:
         token = self._replies.expect(then)

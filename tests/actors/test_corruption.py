@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from concurrent.futures import Future
 from typing import Any
 
@@ -27,7 +28,7 @@ from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK, needs_rebuild
 from actcd.core.types import Index, MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
-from actcd.services.http.peer_requests import HASH_PATH
+from actcd.services.http.peer_requests import HASH_PATH, MEMBERS_PATH
 from tests.actors.dispatcher import TestDispatcher, answer_query
 from tests.support.entries import Log, make_applier
 from tests.support.fakes import FakeMailbox
@@ -95,7 +96,10 @@ class Member1:
         self.tell(Tick(self.dispatcher.clock.now_s))
 
     def asked(self) -> dict[MemberId, PeerRequest]:
-        """Return the requests since the last call, by member."""
+        """Return the requests since the last call, by member. Each member has listed this one before."""
+        for asked in [each for each in self.peers.messages if each.path == MEMBERS_PATH]:
+            self.peers.messages.remove(asked)
+            self.tell(Reply(asked.token, members_page(CLUSTER.members)))
         return {asked.member: asked for asked in self.peers.take()}
 
     def answer(self, asked: PeerRequest, made: HashKv | None, current: int = 4) -> None:
@@ -130,11 +134,22 @@ class Member1:
         return hash_kv(self.applier.store.view(), 0, google_crc32c.extend)
 
 
+def members_page(members):
+    return PeerResponse(200, json.dumps([each.fields() for each in members]).encode())
+
+
 def hash_page(made: HashKv, current: int) -> bytes:
     return b'{"header":{"revision":%d},"hash":%d,"compact_revision":%d}' % (current, made.hash, made.compact_revision)
 
 
 # -- before serving ---------------------------------------------------------------------------------------------------
+
+
+def test_a_peer_that_has_become_a_cluster_of_its_own_is_not_compared():
+    member = Member1(initial=True)
+    for asked, peer in zip(member.peers.take(), CLUSTER.members[1:], strict=True):
+        member.tell(Reply(asked.token, members_page([peer])))
+    assert (member.asked(), member.may_serve.result(0)) == ({}, None)
 
 
 def test_clients_wait_for_the_comparison() -> None:
