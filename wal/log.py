@@ -315,6 +315,10 @@ class WriteAheadLog:
         self._spare_is_ordered = True
         return self._spare.prepare_ahead
 
+    def can_release(self, *, before: Index) -> bool:
+        """Return whether release() would close a segment."""
+        return any(segment.name.first_index < before for segment in self._segments[1:])
+
     def release(self, *, before: Index) -> list[Path]:
         """Close the segments that contain only entries before *before*.
 

@@ -72,8 +72,8 @@ _UNMERGED_MIN: Final = 50_000
 _MERGED_BYTES_PER_ROW: Final = 200
 """Maximum bytes that a merge of the history may rewrite for each deleted row."""
 _REPLAYED_BYTES_MAX: Final = 2 << 20
-"""A longer log of LevelDB is written to a table at the stop, and while it grows slowly, because a start needs 30 to
-50 ms for each MiB of it."""
+"""A longer log of LevelDB is written to a table while it grows slowly, because a start needs 30 to 50 ms for each MiB
+of it."""
 _SLOW_GROWTH_BYTES: Final = 512 << 10
 _SLOW_GROWTH_CALLS: Final = 5
 """The log grows slowly if it gains less than _SLOW_GROWTH_BYTES in this many calls of collect_garbage(), which span a
@@ -276,12 +276,17 @@ class LevelDbBackend(ReopeningWriter):
                 self.log.retire([made])
                 raise
             self.log.replace(run, made)
-        if self._has_room(SPARE_BYTES_MIN):  # if LevelDB's log is lost, its tables must name no deleted file
-            self._write_tables()
+        self.empty_log()  # if LevelDB's log is lost, its tables must name no deleted file
         self.sync()
         self.log.retire(run)
         self._delete_rows(used_marks, pace)
         return True
+
+    def empty_log(self) -> None:
+        """See Backend. The new table may start a merge, which needs room, too."""
+        with self._gate:
+            if not self.has_failed and self._has_room(self._files.size_bytes(".log") + self.rewriting_bytes()):
+                self._write_tables()
 
     def purge_obsolete_files(self) -> None:
         """Free the blocks of files that LevelDB has deleted."""
@@ -315,7 +320,7 @@ class LevelDbBackend(ReopeningWriter):
             self._write_tables()
 
     def close(self) -> None:
-        """Wait for the jobs of other threads, which are cancelled, and close the database."""
+        """Wait for the jobs of other threads, which are cancelled, empty LevelDB's log, and close the database."""
         self.cancel_jobs()
         self._gate.close()
         if self._original is not None:
@@ -327,7 +332,8 @@ class LevelDbBackend(ReopeningWriter):
                 self._folder.expect_in_place()
                 self._hard_links.clear()
                 self.log.close()
-                is_log_short = bool(logs_in(self._directory)) and self._files.size_bytes(".log") <= _REPLAYED_BYTES_MAX
+                left_bytes_max = 0 if self._durable else _REPLAYED_BYTES_MAX  # LevelDB syncs each table
+                is_log_short = bool(logs_in(self._directory)) and self._files.size_bytes(".log") <= left_bytes_max
                 if not (self._source.closed or is_log_short):
                     self._source.compact_range(start=BEHIND_LAST_KEY, stop=BEHIND_LAST_KEY)
             self._close_database()

@@ -180,6 +180,7 @@ def replace_store(
     backend.write([(APPLIED_INDEX, None), (CHECK_MARK, None)], sync=True)  # the check is only for the first layout
     backend.clear(progress)
     import_into(path, backend, progress, last_changes, fs, HashCheck.UNLESS_CHECKSUMS)
+    backend.empty_log()
     fs.remove_in_pieces(path)
 
 

@@ -25,6 +25,7 @@ from actcd.actors.messages.apply import (
     ApplyMessage,
     ConfirmCopy,
     Defragment,
+    EmptyStoreLog,
     InstallSnapshot,
     LocalQuery,
     MarkForRebuild,
@@ -155,7 +156,7 @@ class ApplyActor(NodeActor[_Message]):
             logger,
         )
         self._snapshots = SnapshotTrigger(
-            applier, snapshot, wal, worker, self._replies, discard_received, self._writer.sync
+            applier, snapshot, self.actor_ref, wal, worker, self._replies, discard_received, self._writer.sync
         )
         self._install = SnapshotInstall(
             applier, self._subscribers, self._writer, worker, replace_store, self._resume_after_install, logger
@@ -214,6 +215,8 @@ class ApplyActor(NodeActor[_Message]):
                 self._replies.take(message.token, message.outcome)
             case TokensUsed():
                 self._subscribers.pass_on(message)
+            case EmptyStoreLog():
+                self._snapshots.empty_store_log(message)
             case Defragment():
                 # Removals free space only once they are written.
                 self._writer.when_written(partial(self._maintenance.defragment, message))

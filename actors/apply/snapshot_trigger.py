@@ -7,10 +7,12 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.messages.wal import SaveSnapshot
 from actcd.core.types import Index
+from actcd.files.errors import finds_space
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from actcd.actors.messages.apply import EmptyStoreLog
     from actcd.actors.messages.wal import WalMessage
     from actcd.actors.messages.worker import Work
     from actcd.actors.pending_replies import PendingReplies
@@ -41,6 +43,7 @@ class SnapshotTrigger:
         self,
         applier: Applier,
         policy: SnapshotPolicy,
+        owner: Address[EmptyStoreLog],
         wal: Address[WalMessage],
         worker: Address[Work],
         replies: PendingReplies,
@@ -53,6 +56,7 @@ class SnapshotTrigger:
         """
         self._applier = applier
         self._entries_max = policy.entries_max
+        self._owner = owner
         self._wal = wal
         self._worker = worker
         self._replies = replies
@@ -80,6 +84,10 @@ class SnapshotTrigger:
             snapshot = self._applier.raft_snapshot()
             self._sync(partial(self._discard, snapshot))
 
+    def empty_store_log(self, message: EmptyStoreLog) -> None:
+        job = partial(finds_space, self._applier.store.backend.empty_log)
+        self._replies.run_in_worker(self._worker, job, lambda _: message.after.send())
+
     def _discard(self, snapshot: Snapshot) -> None:
         """Delete received snapshots that the store does not need any more, then save *snapshot*."""
         job = partial(discard_up_to, self._discard_received, snapshot)
@@ -88,7 +96,7 @@ class SnapshotTrigger:
     def _save(self, snapshot: Snapshot) -> None:
         self._saving = False
         self.last_index = snapshot.metadata.index
-        self._wal.tell(SaveSnapshot(snapshot))
+        self._wal.tell(SaveSnapshot(snapshot, store=self._owner))
         if self._forced:
             self.applied(())
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.serve import AuthEvent, Completed, CompletionDeferred, Published
     from actcd.actors.messages.usage import StoreFull
     from actcd.actors.messages.watch import Restored, RevisionsApplied
-    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.apply.applier import Applier
     from actcd.core.lease.lease_events import LeaseEvent
     from actcd.core.raft.messages import Entry, Snapshot
@@ -130,6 +130,12 @@ class ConfirmCopy(NamedTuple):
     mark: bytes
 
 
+class EmptyStoreLog(NamedTuple):
+    """Call Backend.empty_log in the background, then send *after*."""
+
+    after: AnyDelivery
+
+
 class Defragment(NamedTuple):
     """Return free space of the store to the file system in the background, then reply."""
 
@@ -157,6 +163,7 @@ ApplyMessage = (
     | ReportStoreSize
     | MarkForRebuild
     | ConfirmCopy
+    | EmptyStoreLog
     | Defragment
     | Reply
     | TokensUsed

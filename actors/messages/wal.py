@@ -10,6 +10,7 @@ from actcd.actors.messages.metrics import Collect
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from actcd.actors.messages.apply import EmptyStoreLog
     from actcd.actors.messages.disk_space import DiskFullUpdate
     from actcd.actors.messages.raft import DiskStallUpdate
     from actcd.actors.runtime.address import Address, AnyDelivery
@@ -34,6 +35,8 @@ class SaveSnapshot(NamedTuple):
     snapshot: Snapshot
     installs: bool = False
     """The snapshot is from the leader. Later entries continue from it, and are written after its record."""
+    store: Address[EmptyStoreLog] | None = None
+    """Empties the store's own log before a segment may be deleted."""
 
 
 class ObserveStalls(NamedTuple):

@@ -20,14 +20,17 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple, assert_never, final
 
+from actcd.actors.messages.apply import EmptyStoreLog
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.wal import Append, DropOldSegments, ObserveDiskFull, ObserveStalls, SaveSnapshot, WalMessage
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.actors.runtime.address import Delivery
 from actcd.actors.wal.full_disk import FullDiskTracker
 from actcd.actors.wal.stall_detector import StallDetector
 from actcd.core.metrics import SYNC_BOUNDS_S, Histogram, Sample
+from actcd.core.raft.messages import Snapshot  # noqa: TC001 - a compiled NamedTuple wants it when it runs
 from actcd.override import override
 from actcd.wal.errors import DiskFull
 from actcd.wal.write_scheduler import WriteScheduler
@@ -40,7 +43,6 @@ if TYPE_CHECKING:
 
     from actcd.actors.runtime.address import Address
     from actcd.core.clock import Clock
-    from actcd.core.raft.messages import Snapshot
     from actcd.wal.background_sync import BackgroundSync
     from actcd.wal.log import WriteAheadLog
     from actcd.wal.snapshots import Snapshotter
@@ -75,13 +77,19 @@ class _SyncEnded(NamedTuple):
     error: OSError | None
 
 
+class _Release(NamedTuple):
+    """Sent back by ApplyActor: the store needs no entry before the *recorded* snapshot, even without its own log."""
+
+    recorded: Snapshot
+
+
 @final
-class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
+class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded | _Release]):
     """Makes the log durable.
 
     Owns: the open segment, the snapshot files. Tells: the receivers in a message's *after*; DiskSpaceActor, for each
-    write without space and when there is space again; the syncer. Fails when: a write or sync fails for any other
-    reason.
+    write without space and when there is space again; ApplyActor, before it releases a segment; the syncer. Fails
+    when: a write or sync fails for any other reason.
     """
 
     needs_loop: ClassVar[bool] = True
@@ -115,6 +123,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._clock = clock
         self._logger = logger
         self._order = WriteScheduler(log.hard_state)
+        self._store: Address[EmptyStoreLog] | None = None
         self._flush_scheduled = False
         self._syncer_syncs = False
         self._has_unhandled_error = False
@@ -135,7 +144,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
             self._background.watch(self._notice_end)
 
     @override
-    def handle(self, message: WalMessage | Reply | _Flush | _SyncEnded) -> None:
+    def handle(self, message: WalMessage | Reply | _Flush | _SyncEnded | _Release) -> None:
         match message:
             case Append():
                 self._stage(message)
@@ -150,7 +159,10 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
                 self._write()
             case Reply():
                 self._handle_reply(message)
+            case _Release():
+                self._delete_replaced(message.recorded)
             case SaveSnapshot():
+                self._store = message.store
                 self._order.save(message.snapshot, installs=message.installs)
                 self._save_next_file()
             case DropOldSegments():
@@ -271,7 +283,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         for waiting in batch.after:
             waiting.send()
         if batch.snapshot is not None:
-            self._delete_replaced(batch.snapshot)
+            self._finish_snapshot(batch.snapshot)
         preparation = self._log.take_preparation()
         if preparation is not None:
             self._janitor.tell(Work(_PREPARED, preparation, self.actor_ref))
@@ -307,9 +319,15 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded]):
         self._save_next_file()
         self._write()
 
+    def _finish_snapshot(self, recorded: Snapshot) -> None:
+        self._logger.info("saved raft snapshot", index=recorded.metadata.index, term=recorded.metadata.term)
+        if self._store is not None and self._log.can_release(before=recorded.metadata.index):
+            self._store.tell(EmptyStoreLog(Delivery(self.actor_ref, _Release(recorded))))
+        else:
+            self._delete_replaced(recorded)
+
     def _delete_replaced(self, recorded: Snapshot) -> None:
         """Delete what the snapshot *recorded* replaces: earlier segments, and files of older snapshots."""
-        self._logger.info("saved raft snapshot", index=recorded.metadata.index, term=recorded.metadata.term)
         segments = self._log.release(before=recorded.metadata.index)
         job = partial(_remove, self._log, segments, self._snapshots, recorded)
         self._janitor.tell(Work(_REMOVED, job, self.actor_ref))

@@ -165,6 +165,12 @@ class Backend(Reader, Protocol):
     def sync(self) -> None:
         """Make all earlier writes durable without blocking new ones. Thread-safe."""
 
+    def empty_log(self) -> None:
+        """Move the writes from the backend's own log to other files, if the disk has room. Slow. Thread-safe.
+
+        People delete files named *.log, so that log should not have the only copy of a write.
+        """
+
     def size_bytes(self) -> int:
         """Return the size of the current map on disk, without files that only snapshots or a running rewrite use."""
 
@@ -385,6 +391,10 @@ class MemoryBackend(MemoryReader, Backend):
     @override
     def compact(self, start: bytes | None = None, stop: bytes | None = None) -> None:
         pass  # there is no garbage
+
+    @override
+    def empty_log(self) -> None:
+        pass
 
     @override
     def purge_obsolete_files(self) -> None:
