@@ -53,9 +53,9 @@ from actcd.actors.raft.punctuality import PING, Punctuality
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import ProposalDropped
-from actcd.core.membership.lost_data import rolled_back
+from actcd.core.membership.lost_data import diverged, rolled_back
 from actcd.core.metrics import Sample
-from actcd.core.raft.events import CommitBeyondLog, ConfChanged
+from actcd.core.raft.events import CommitBeyondLog, ConfChanged, LogsDiverged
 from actcd.core.raft.lag import LagLevel
 from actcd.core.raft.messages import MessageType
 from actcd.core.raft.reach import Reach
@@ -66,7 +66,7 @@ from actcd.core.types import Index, MemberId
 from actcd.override import override
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     import structlog
 
@@ -113,11 +113,13 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         cluster_id: int = 0,
         is_new: bool = False,
         quota_bytes: int = 0,
+        mark_diverged: Callable[[], None] | None = None,
     ) -> None:
         """*first_read_context* is random, so that a response from before a restart cannot match a new read.
 
         *tick_s* is the expected interval between ticks. A proposal waits up to *held_s_max* for a leader.
         With a *cluster_id*, peers have to pass the HistoryCheck; *is_new* means that there is only a founding log.
+        *mark_diverged* keeps this member from starting again.
         """
         super().__init__(dispatcher)
         self._node = node
@@ -132,6 +134,7 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
         self._read_context = first_read_context
         self._transport: Address[Send] | None = None
         self._cluster_id = cluster_id
+        self._mark_diverged = mark_diverged
         self._replies = PendingReplies(self.actor_ref, apply)
         self._history: HistoryCheck | None = None
         self._taken: list[AnyDelivery] = []
@@ -351,6 +354,10 @@ class RaftActor(NodeActor[RaftMessage | Reply | _Drain]):
                 self._failover_log.note(event)
                 if isinstance(event, CommitBeyondLog):
                     raise rolled_back(node.id, event.commit_index, event.last_index)
+                if isinstance(event, LogsDiverged):
+                    if self._mark_diverged is not None:
+                        self._mark_diverged()
+                    raise diverged(node.id, event.leader_id, event.commit_index)
             if any(isinstance(event, ConfChanged) for event in ready.events):
                 self._update_wal()
         self._notice_role()

@@ -382,7 +382,7 @@ def _message(message: Message) -> str:
         parts.append(f"index={message.index}")
     if message.reject:
         parts.append("reject" + (f" hint={message.reject_hint}@{message.log_term}" if message.index else ""))
-    if message.entries:
+    if message.entries and message.snapshot is None:
         parts.append(f"[{', '.join(_entry(entry) for entry in message.entries)}]")
     if message.commit:
         parts.append(f"commit={message.commit}")

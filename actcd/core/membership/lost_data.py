@@ -24,6 +24,25 @@ class OwnDataLost(DataLost):
     """This member has lost data, not one of its peers."""
 
 
+class Diverged(DataLost):
+    """The leader lacks entries that this member has committed."""
+
+
+DIVERGED = "it has committed entries that the other members have lost, and may have the only copy of those writes"
+DIVERGED_ADVICE = (
+    "Keep its data directory: `actcd snapshot save FILE --data-dir DIR` saves its data. The others may have accepted "
+    "writes since. To keep their data, remove this member, and add it as a new one. To keep its data, restore that "
+    "snapshot for all members"
+)
+
+
+def diverged(local: MemberId, leader: MemberId, commit: int) -> DataLost:
+    return Diverged(
+        f"the log of the leader {leader:x} contradicts that of member {local:x} at or before entry {commit}: "
+        f"{DIVERGED}. {DIVERGED_ADVICE}"
+    )
+
+
 def emptied(local: MemberId, peer: MemberId) -> DataLost:
     return OwnDataLost(
         f"member {local:x} has already been bootstrapped, but its data is not here: member {peer:x} knows it from an "

@@ -201,6 +201,14 @@ class CommitBeyondLog(NamedTuple):
     event_kind: str = "commit beyond log"
 
 
+class LogsDiverged(NamedTuple):
+    """The leader lacks entries that this member has committed. The member must stop before it writes or sends more."""
+
+    leader_id: MemberId
+    commit_index: Index
+    event_kind: str = "logs diverged"
+
+
 RaftEvent = (
     BecameFollower
     | BecamePreCandidate
@@ -224,4 +232,5 @@ RaftEvent = (
     | EntriesKept
     | CatchUpAbandoned
     | CommitBeyondLog
+    | LogsDiverged
 )

@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.core.raft import confchange, events
+from actcd.core.raft.divergence import contradicts
 from actcd.core.raft.messages import NO_NODE, EntryType, Message, MessageType
 from actcd.core.raft.read_index import NUMBER_BYTES
 from actcd.core.raft.ready import ReadState
@@ -85,9 +86,11 @@ class Follower(RoleBehaviour):
         node.record_leader_message(message.sender)
         node.lag.note_commit(message.commit)
         if message.index < node.commit:
-            self._acknowledge(message.sender, node.commit)
+            self._on_overlapping_append(message)
             return
         if not log.matches(message.index, message.log_term):
+            if self._has_diverged(message):
+                return
             hint, hint_term = log.conflict_hint(message.index, message.log_term)
             node.send_after_sync(
                 Message(
@@ -123,6 +126,32 @@ class Follower(RoleBehaviour):
         if not only_commits:
             self._acknowledge(message.sender, last)
 
+    def _on_overlapping_append(self, message: Message) -> None:
+        """Compare the committed part of an append, and process the rest.
+
+        etcd acknowledges its commit index instead, so a leader with other entries would never send them.
+        """
+        node = self.node
+        if not _continue(message.index, message.log_term, message.entries, node.term):
+            node.refuse(message, "its entries are not consecutive")
+            return
+        if self._has_diverged(message):
+            return
+        committed_count = node.commit - message.index
+        if len(message.entries) <= committed_count:
+            self._acknowledge(message.sender, Index(message.index + len(message.entries)))
+        else:
+            last, rest = message.entries[committed_count - 1], message.entries[committed_count:]
+            self._on_append(message._replace(index=last.index, log_term=last.term, entries=rest))
+
+    def _has_diverged(self, message: Message) -> bool:
+        """Report it if *message* contradicts the committed entries."""
+        node = self.node
+        found = contradicts(message, node.log, node.commit)
+        if found:
+            node.emit(events.LogsDiverged(message.sender, node.commit))
+        return found
+
     def _on_heartbeat(self, message: Message) -> None:
         node = self.node
         node.record_leader_message(message.sender)
@@ -147,7 +176,7 @@ class Follower(RoleBehaviour):
         self.node.record_leader_message(message.sender)
         if message.snapshot is None:
             self.node.refuse(message, "it contains no snapshot")
-        else:
+        elif not self._has_diverged(message):
             self._handle_snapshot(message, message.snapshot)
             self._acknowledge(message.sender, self.node.commit)
 
@@ -168,6 +197,7 @@ class Follower(RoleBehaviour):
             node.refuse(message, "this member is not in its configuration")
             return
         node.restore(snapshot, conf_state)
+        node.log.term_bounds = message.entries or node.log.term_bounds
 
     def _on_timeout_now(self, message: Message) -> None:
         """Start an election immediately and without pre-vote, as the leader requested it."""
@@ -187,6 +217,10 @@ class Follower(RoleBehaviour):
     def _on_read_index_response(self, message: Message) -> None:
         if len(message.entries) != 1 or len(message.entries[0].data) != NUMBER_BYTES:
             self.node.refuse(message, "it does not identify a read")
+            return
+        if message.index <= self.node.commit and self.node.log.term(self.node.commit) != self.node.term:
+            # A read's index is of its leader's term. This member's entries may be those of another history.
+            self.node.refuse(message, "its index is not of the leader's term")
             return
         context = int.from_bytes(message.entries[0].data, "big")
         self.node.lag.note_commit(message.index)

@@ -24,6 +24,9 @@ ENTRY_OVERHEAD_BYTES: Final = 16
 ENTRY_MEMORY_BYTES: Final = 200
 """Approximate size of the Python objects of an entry."""
 
+TERM_BOUNDS_MAX: Final = 256
+"""Number of compacted entries at a change of term whose positions are kept."""
+
 _term_of: Final = itemgetter(0)
 
 
@@ -38,11 +41,19 @@ class RaftLog:
         self._ends: list[int] = [0]
         self._offset, self._offset_term = compacted
         self.last = self._offset
+        self.term_bounds: tuple[Entry, ...] = ()
+        """The compacted entries just before and after the latest changes of term, without their data. They accompany
+        each snapshot, so that its receiver can compare its log (divergence.py)."""
         self._check(entries)
         self.append(entries)
 
     def __len__(self) -> int:
         return len(self._entries)
+
+    @property
+    def compacted(self) -> Index:
+        """The index of the last entry that was removed."""
+        return self._offset
 
     @property
     def first(self) -> Index:
@@ -114,6 +125,7 @@ class RaftLog:
         term = self.term(index)
         assert term is not None, (index, self.last)
         dropped = index - self._offset
+        self._keep_term_bounds(term)
         del self._entries[:dropped]
         del self._ends[:dropped]
         self._offset, self._offset_term = index, term
@@ -153,6 +165,15 @@ class RaftLog:
         if entries and entries[0].index == self.last + 1:
             return entries[0].index
         return next((entry.index for entry in entries if self.term(entry.index) != entry.term), None)
+
+    def _keep_term_bounds(self, last_term: Term) -> None:
+        term = self._offset_term
+        while term < last_term:
+            first = self._entries[bisect_right(self._entries, term, key=_term_of)]
+            before = Entry(term, Index(first.index - 1), EntryType.NORMAL, b"")
+            after = Entry(first.term, first.index, EntryType.NORMAL, b"")
+            self.term_bounds = (*self.term_bounds, before, after)[-TERM_BOUNDS_MAX:]
+            term = first.term
 
     def _grow(self, sizes: list[int]) -> None:
         self._ends += list(accumulate(sizes, initial=self._ends[-1]))[1:]

@@ -113,6 +113,7 @@ class RaftNode:
         self._applied_conf_state = self.conf_state
         self._handed = log.last
         self._handed_state = hard_state
+        self._stable_term = hard_state.term
         self._delivered = applied
         self._snapshot: Snapshot | None = None
         self._restoring = Index(0)
@@ -263,6 +264,7 @@ class RaftNode:
     def stable(self, term: Term, index: Index) -> None:
         """Report that a Ready is durable, given its *stable* point. Call it once for each, in order."""
         if self.writes.finish((term, index)):
+            self._stable_term = term
             self._behaviour.made_durable(term)
 
     def awaits_snapshot(self, index: Index) -> bool:
@@ -536,7 +538,11 @@ class RaftNode:
             self._behaviour.conf_changed()
 
     def _deliverable(self) -> Index:
-        return self._delivered if self._restoring else min(self.commit, self.writes.stable)
+        # Applied entries count as committed after a restart. If their leader's term were lost then, a stale leader
+        # could contradict them.
+        if self._restoring or self._stable_term < self.term:
+            return self._delivered
+        return min(self.commit, self.writes.stable)
 
     def _take_committed(self) -> tuple[Entry, ...]:
         last = self._deliverable()

@@ -182,4 +182,13 @@ class Replication:
         node, metadata = self._node, self._node.snapshot_metadata()
         progress.await_snapshot(metadata.index)
         node.emit(events.SnapshotSent(peer, metadata.index))
-        node.send(Message(MessageType.SNAPSHOT, peer, node.id, term=node.term, snapshot=Snapshot(metadata)))
+        node.send(
+            Message(
+                MessageType.SNAPSHOT,
+                peer,
+                node.id,
+                term=node.term,
+                entries=node.log.term_bounds,
+                snapshot=Snapshot(metadata),
+            )
+        )

@@ -7,17 +7,18 @@ from __future__ import annotations
 
 import threading
 from contextlib import closing, contextmanager, suppress
+from shlex import join
 from typing import TYPE_CHECKING, Final, Protocol, assert_never
 
 from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.messages.seat import Decided, Waiting
 from actcd.actors.seat.actor import policy_of
+from actcd.core.membership.lost_data import DIVERGED, Diverged
 from actcd.core.seats.listed import Seat
 from actcd.core.seats.own_step import Become, Begin, MoveAside, Start
 from actcd.core.seats.report import NOBODY, Report, State
 from actcd.core.types import MemberId
 from actcd.core.version import RELEASES
-from actcd.daemon.bootstrap.continuity import how_to_rescue
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
 from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.restored_revision import restored_revision
@@ -70,8 +71,12 @@ class Stop(Protocol):
         """Let it wake *host*."""
 
 
-class _Damaged(Exception):
-    """An actor has crashed because the data is damaged."""
+class _Unfit(Exception):
+    """An actor has crashed because of the member's data. The seat waits in *state*."""
+
+    def __init__(self, state: State, note: str) -> None:
+        super().__init__(note)
+        self.state = state
 
 
 class _ActorRun(ThreadActorSystem):
@@ -116,12 +121,15 @@ class _ActorRun(ThreadActorSystem):
         if self.crash is not None:
             error = self.disk_fault_in(self.crash[1]) or self.crash[1]
             if damage := damage_in(error, self._folders):
-                raise _Damaged(damage)
+                raise _Unfit(State.DAMAGED, damage)
+            if isinstance(error, Diverged):
+                raise _Unfit(State.SUPERSEDED, DIVERGED)
         super().exit_if_crashed()
 
 
 def _advice_on_damage(folder: SeatFolder) -> str:
-    return f"If no other member has the data, and only the log is damaged, stop this one: {how_to_rescue(folder.path)}"
+    save = join(["actcd", "snapshot", "save", "rescued.db", "--data-dir", str(folder.path)])
+    return f"If no other member has the data, stop this one, and try `{save}`. If that fails, it names the next step"
 
 
 class SeatProcess:
@@ -197,7 +205,7 @@ class SeatProcess:
                 try:
                     founder.complete_restore(cluster_ids)
                 except REFUSALS as error:
-                    return self._damaged(error)
+                    return self._unfit(error)
                 return step
             case Begin():
                 self._log_source(step.source)
@@ -303,8 +311,8 @@ class SeatProcess:
             except Renamed as error:  # the leader removes that member, which is silent and not listed
                 member_id, cluster_id = MemberId(error.metadata.node_id), error.metadata.cluster_id
                 return self._report(State.REMOVED, str(error))._replace(id=member_id, cluster_id=cluster_id)
-            except (*REFUSALS, _Damaged) as error:
-                return self._damaged(error)
+            except (*REFUSALS, _Unfit) as error:
+                return self._unfit(error)
             self._reload = member.reload
             with suppress(OSError):  # a member on a full disk must start
                 self._folder.keep(Ids.CLUSTER, member.cluster_id)
@@ -312,8 +320,8 @@ class SeatProcess:
             own = seat.own._replace(id=member.member_id, cluster_id=member.cluster_id)
             try:
                 self._run_member(member, run)
-            except (*REFUSALS, _Damaged) as error:
-                return self._damaged(error)._replace(id=own.id, cluster_id=own.cluster_id)
+            except (*REFUSALS, _Unfit) as error:
+                return self._unfit(error)._replace(id=own.id, cluster_id=own.cluster_id)
         match run.decided and run.decided.step:
             case Become(state, note):
                 self._remember(state, note)
@@ -336,14 +344,16 @@ class SeatProcess:
                 if self._stop.came():
                     notify_stopping(self._logger)
                 member.stop(signal=self._stop.name)
-        except _Damaged as damage:
-            self._remember(State.DAMAGED, str(damage))  # first, because the next start may not notice it
+        except _Unfit as unfit:
+            self._remember(unfit.state, str(unfit))  # first, because the next start may not notice it
             member.abandon()
             raise
 
-    def _damaged(self, error: Exception) -> Report:
-        """Return the report of a damaged seat, or raise *error* if it shows no damage."""
-        damage = str(error) if isinstance(error, _Damaged) else damage_in(error, self._folder.data_folders)
+    def _unfit(self, error: Exception) -> Report:
+        """Return the report of a seat that *error* has stopped. Raise it if the data is not its cause."""
+        if isinstance(error, _Unfit):
+            return self._report(error.state, str(error))
+        damage = damage_in(error, self._folder.data_folders)
         if not damage:
             raise error
         return self._report(State.DAMAGED, damage)

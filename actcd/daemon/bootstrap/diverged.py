@@ -1,0 +1,47 @@
+"""The mark of a member whose committed entries a leader lacks. It keeps that member from starting.
+
+Without it, a later leader that no longer shows the difference could replace the data by a snapshot. It is the file of a
+superseded seat (daemon/seats/folder.py), so that a seat waits for a person.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing, suppress
+from typing import TYPE_CHECKING, Final
+
+from actcd.core.membership.lost_data import DIVERGED, DIVERGED_ADVICE
+from actcd.daemon.bootstrap.errors import BootstrapError
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from actcd.files.filesystem import FileSystem
+
+_NAME: Final = "superseded"
+_CONTENT: Final = f"{DIVERGED}\n".encode()
+
+
+def mark_diverged(member: Path, fs: FileSystem) -> None:
+    """Create the mark in the folder *member*, if the disk allows it."""
+    with suppress(OSError), closing(fs.create(member / _NAME)) as file:
+        file.write_at(0, _CONTENT)
+        file.fdatasync()
+        fs.fsync_folder(member)
+
+
+def is_diverged(member: Path, fs: FileSystem) -> bool:
+    if not fs.exists(member / _NAME):
+        return False
+    with closing(fs.open_to_read(member / _NAME)) as file:
+        return file.read_at(0, file.size()) == _CONTENT
+
+
+def expect_not_diverged(member: Path, fs: FileSystem) -> None:
+    if is_diverged(member, fs):
+        raise BootstrapError(f"{member / _NAME} keeps this member stopped: {DIVERGED}. {DIVERGED_ADVICE}")
+
+
+def unmark_diverged(member: Path, fs: FileSystem) -> None:
+    if is_diverged(member, fs):
+        fs.remove(member / _NAME)
+        fs.fsync_folder(member)
