@@ -26,6 +26,14 @@ class WalCorrupt(WalError):
         self.found = found
 
 
+class WalHole(WalCorrupt):
+    """Zeros have replaced synced records. The entries before *index* are readable."""
+
+    def __init__(self, file: str, offset: int, index: int) -> None:
+        super().__init__(file, offset, expected=f"the entries from {index} on", found="zeros before synced records")
+        self.index = index
+
+
 class SnapshotNotFound(WalError):
     """The log has no record of the snapshot to start from."""
 

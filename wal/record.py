@@ -36,6 +36,9 @@ _LENGTH_MASK: Final = (1 << 56) - 1
 _HEAD_SIZE_BYTES_MAX: Final = 20
 """Size of the fields before a record's data: type (2), checksum (6) and length of the data (11), plus one."""
 
+_ENTRY_HEAD: Final = b"\x08\x02\x10"
+"""The first bytes of an entry's record: its type, and the tag of its checksum."""
+
 _ONE_BYTE: Final = tuple(bytes((number,)) for number in range(256))
 _PADDING: Final = tuple(bytes(count) for count in range(8))
 
@@ -95,7 +98,7 @@ def frame_entries(entries: Iterable[Entry], crc: int) -> tuple[list[bytes], int]
         length = 4 + len(digits) + len(size_digits) + size
         pad = -length & 7
         frame = (length | (0x80 | pad) << 56 if pad else length).to_bytes(8, "little")
-        pieces += (frame, b"\x08\x02\x10", digits, b"\x1a", size_digits, body, data, _PADDING[pad])
+        pieces += (frame, _ENTRY_HEAD, digits, b"\x1a", size_digits, body, data, _PADDING[pad])
     return pieces, crc
 
 
@@ -154,6 +157,25 @@ class RecordReader:
         self.crc = crc
         self.offset = end + pad
         return Record(kind, content, at)
+
+    def skip_to_entry(self) -> Record | None:
+        """Return the next frame after *offset* that looks like an entry, and continue behind it; None without one.
+
+        Its checksum cannot be verified, but the next record's is derived from it.
+        """
+        data, start = self._data, self.offset + _FRAME.size
+        while (start := data.find(_ENTRY_HEAD, start + 1)) >= 0:
+            at = start - _FRAME.size
+            end = start + (_FRAME.unpack_from(data, at)[0] & _LENGTH_MASK)
+            if at % _FRAME.size or not start < end <= len(data):
+                continue
+            try:
+                kind, crc, data_start, data_end = _parse(data, start, end)
+            except ValueError:
+                continue
+            self.offset, self.crc = end + (-end & 7), crc
+            return Record(kind, data[data_start:data_end], at)
+        return None
 
     def _check_hand_over(self, at: int, crc: int, content: bytes) -> None:
         if content:

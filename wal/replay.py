@@ -19,7 +19,8 @@ from actcd.wal.codec import (
     decode_metadata,
     decode_snapshot_record,
 )
-from actcd.wal.errors import SnapshotNotFound, WalCorrupt
+from actcd.wal.errors import SnapshotNotFound, WalCorrupt, WalHole
+from actcd.wal.holes import was_synced
 from actcd.wal.record import CRC, ENTRY, METADATA, SNAPSHOT, STATE, Record, RecordReader, TornRecord
 from actcd.wal.segment import Position
 
@@ -40,6 +41,8 @@ class TornTail(NamedTuple):
     file: str
     offset: int
     byte_count: int
+    was_synced: bool = False
+    """Whether it begins with a hole that no crash explains, unless the log was written without syncs."""
 
 
 class Replay(NamedTuple):
@@ -49,6 +52,12 @@ class Replay(NamedTuple):
     hard_state: HardState
     entries: list[Entry]
     cut: TornTail | None
+
+
+def expect_no_hole(folder: PurePath, replay: Replay, last_index: int) -> None:
+    """Raise WalHole if the log in *folder*, whose readable entries end at *last_index*, has lost synced records."""
+    if replay.cut is not None and replay.cut.was_synced:
+        raise WalHole(str(folder / replay.cut.file), replay.cut.offset, last_index + 1)
 
 
 def first_needed(names: Sequence[SegmentName], index: Index, term: Term) -> int:
@@ -102,12 +111,12 @@ class Replayer:
             # A segment is renamed only after its head is synced, so a crash cannot have torn the head.
             if not is_last or head < 2:
                 raise
-            self.torn = TornTail(PurePath(name).name, reader.offset, len(data) - reader.offset)
+            self.torn = self._tail(name, data, reader.offset, len(data))
         else:
             if head < 2:
                 raise WalCorrupt(name, reader.offset, expected="a segment's head", found="the end of the file")
             if is_last and not _is_zero(data, reader.offset):
-                self.torn = TornTail(PurePath(name).name, reader.offset, len(data.rstrip(b"\0")) - reader.offset)
+                self.torn = self._tail(name, data, reader.offset, len(data.rstrip(b"\0")))
         assert reader.crc is not None
         self._crc = reader.crc
         return Position(reader.offset, reader.crc)
@@ -125,6 +134,10 @@ class Replayer:
         """Return the entries up to this one; None unless they continue the start, which need not be a snapshot."""
         is_continued = (self._found or self._term_at_index == self._term) and self._term_at(index) == term
         return self.entries[: index - self._index] if is_continued else None
+
+    def _tail(self, name: str, data: bytes, offset: int, end: int) -> TornTail:
+        is_hole = was_synced(data, offset, commit=self.hard_state.commit, last_index=max(self.last_index, self._index))
+        return TornTail(PurePath(name).name, offset, end - offset, is_hole)
 
     def _check_head(self, name: str, record: Record, position: int) -> None:
         expected = (CRC, METADATA)[position]

@@ -50,6 +50,7 @@ from actcd.storage.leveldb_errors import store_errors
 from actcd.wal.codec import decode_change
 from actcd.wal.log import exists
 from actcd.wal.recovery import read_log, recover
+from actcd.wal.replay import expect_no_hole
 from actcd.wal.snapshots import Snapshotter
 
 if TYPE_CHECKING:
@@ -370,7 +371,9 @@ def _refuse_newer(store: Store) -> None:
 def member_log(wal_dir: Path, snap_dir: Path) -> MemberLog:
     """Read the log and snapshots like a start does, but change no file.  Raises WalError or OSError."""
     snapshot, replay = read_log(wal_dir, DISK, Snapshotter(snap_dir, DISK, 0))
-    return MemberLog(replay.metadata, snapshot, snapshot.metadata.index if snapshot else 0, replay.entries)
+    first_index = snapshot.metadata.index if snapshot else 0
+    expect_no_hole(wal_dir, replay, first_index + len(replay.entries))
+    return MemberLog(replay.metadata, snapshot, first_index, replay.entries)
 
 
 def _repair_log(wal_dir: Path, snap_dir: Path) -> None:

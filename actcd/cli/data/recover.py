@@ -27,7 +27,7 @@ from actcd.core.progress import ReportProgress, counted
 from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.continuity import how_to_rescue
 from actcd.daemon.bootstrap.datadir import DataDirectoryError, take
-from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.errors import BootstrapError, InconsistentData
 from actcd.daemon.bootstrap.storage import BootstrapEnv, bootstrap_storage
 from actcd.daemon.seats.folder import SeatFolder
 from actcd.files.bad_blocks import copy_readable
@@ -39,8 +39,8 @@ from actcd.storage.bbolt.export import export
 from actcd.storage.hard_links import FOLDER_NAME
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_errors import store_errors
-from actcd.storage.schema import StorageError
-from actcd.wal.errors import WalError
+from actcd.storage.schema import DamagedStore, StorageError
+from actcd.wal.errors import WalError, WalHole
 from actcd.wal.log import VOLUME_NAMES
 
 if TYPE_CHECKING:
@@ -60,6 +60,10 @@ class Saved(NamedTuple):
     lacking: Sequence[Entry]
     fault: str = ""
     """Why the first of those cannot be applied."""
+    store_damage: str = ""
+    """Why the snapshot was made from the log alone."""
+    hole_index: int = 0
+    """The first entry that a hole in the log has destroyed."""
 
 
 class _Unappliable(Exception):
@@ -113,13 +117,15 @@ def save_whole_log(config: Config, folder: SeatFolder, path: Path, end_index: in
     The caller holds the lock. Raises NotUsable and OSError.
     """
     config = Config(member=config.member, features=config.features._replace(max_learners=sys.maxsize))
-    fault = ""
+    fault = store_damage = ""
+    hole_index = 0
     while True:
         with unfinished_folder(path.parent) as work, Progress() as progress:
             copy, new = SeatFolder(work / "copy"), work / "snapshot"
             _copy(folder.wal, copy.wal, progress)
             _copy(folder.snap, copy.snap, progress)
-            _copy(folder.member / "db", copy.member / "db", progress)
+            if not store_damage:
+                _copy(folder.member / "db", copy.member / "db", progress)
             try:
                 with store_errors(copy.member / "db"):
                     saved = _save_copy(config, copy, new, end_index, progress)
@@ -127,18 +133,43 @@ def save_whole_log(config: Config, folder: SeatFolder, path: Path, end_index: in
                 end_index, fault = error.index, str(error)
                 continue
             except (BootstrapError, DataDirectoryError, StorageError, WalError) as error:
-                text = str(error).replace(how_to_rescue(copy.path), how_to_rescue(folder.path))
-                text = text.replace(str(copy.wal), str(folder.wal)).replace(str(copy.path), str(folder.path))
-                raise NotUsable(text) from error
+                if isinstance(error, WalHole) and 0 < end_index <= error.index:
+                    hole_index = error.index
+                    config = config._replace(unsafe=config.unsafe._replace(unsafe_no_fsync=True))  # cuts the log there
+                    continue
+                text = _text_of(error, copy, folder)
+                if isinstance(error, DamagedStore) and not store_damage:  # the log may reach back to the bootstrap
+                    store_damage = text
+                    continue
+                raise NotUsable(_neither(store_damage, text, error) if store_damage else text) from error
             put_in_place(new, path)
-            return saved._replace(fault=fault)
+            return saved._replace(fault=fault, store_damage=store_damage, hole_index=hole_index)
+
+
+def _text_of(error: Exception, copy: SeatFolder, folder: SeatFolder) -> str:
+    """Return the text of an *error* in the *copy*, with the paths of the original *folder*."""
+    text = str(error).replace(
+        f"--data-dir {shlex.quote(str(copy.path))}", f"--data-dir {shlex.quote(str(folder.path))}"
+    )
+    return text.replace(str(copy.wal), str(folder.wal)).replace(str(copy.path), str(folder.path))
+
+
+def _neither(store_damage: str, text: str, error: Exception) -> str:
+    reason = "it does not reach back to an empty store" if isinstance(error, InconsistentData) else text
+    return f"{store_damage}. The raft log cannot take the store's place: {reason}"
 
 
 def shortcomings(saved: Saved | None, folder: SeatFolder) -> Iterator[str]:
     """Yield sentences on what the snapshot of *folder* lacks."""
     if damage := folder.reason_for(State.DAMAGED):
         yield f"This data was found damaged: {printable(damage)}."
-    if saved is None or not saved.lacking:
+    if saved is None:
+        return
+    if saved.store_damage:
+        yield f"The snapshot was made from the raft log alone: {printable(saved.store_damage.partition('. ')[0])}."
+    if saved.hole_index:
+        yield f"The log has a hole. The entries from {saved.hole_index} on are lost, even if they were acknowledged."
+    if not saved.lacking:
         return
     first, last = saved.lacking[0].index, saved.lacking[-1].index
     if saved.fault:

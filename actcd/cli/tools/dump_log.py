@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import sys
 from bisect import bisect_left
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -20,7 +21,8 @@ from actcd.core.raft.messages import NO_NODE
 from actcd.files.filesystem import PosixFileSystem
 from actcd.files.streams import read_file
 from actcd.wal.codec import Metadata, decode_entry, decode_hard_state, decode_metadata, decode_snapshot_record
-from actcd.wal.errors import WalCorrupt
+from actcd.wal.errors import WalCorrupt, WalHole
+from actcd.wal.holes import was_synced
 from actcd.wal.record import CRC, ENTRY, METADATA, SNAPSHOT, STATE, RecordReader, TornRecord
 from actcd.wal.replay import NO_HARD_STATE
 from actcd.wal.segment import expect_consecutive, segment_names
@@ -68,16 +70,27 @@ def records(
     for name in names:
         data = read_file(path := folder / str(name))
         reader = RecordReader(str(path), data, crc)
+        last_entry = None
         try:
             while (record := reader.next()) is not None:
                 yield name, record
+                last_entry = record if record.kind == ENTRY else last_entry
                 progress("bytes", done_bytes + record.offset)
         except TornRecord as error:
             if name is not names[-1]:
                 raise
             torn(error)
+        if name is names[-1]:
+            _expect_no_hole(path, data, reader.offset, last_entry, name)
         crc = reader.crc
         done_bytes += len(data)
+
+
+def _expect_no_hole(path: Path, data: bytes, end: int, last_entry: Record | None, name: SegmentName) -> None:
+    with suppress(ValueError):  # the dump shows an invalid entry
+        last_index = max(name.first_index - 1, 0) if last_entry is None else decode_entry(last_entry.data).index
+        if was_synced(data, end, commit=last_index, last_index=last_index):
+            raise WalHole(str(path), end, last_index + 1)
 
 
 def add(log: Log, folder: Path, name: SegmentName, record: Record) -> None:

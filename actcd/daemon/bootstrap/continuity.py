@@ -13,9 +13,10 @@ from actcd.core.types import Index, Term
 from actcd.daemon.bootstrap.errors import InconsistentData
 from actcd.storage.received_snapshot import snapshot_path
 from actcd.storage.schema import is_unfinished
-from actcd.wal.errors import SnapshotNotFound, WalCorrupt, WalError
+from actcd.wal.errors import SnapshotNotFound, WalCorrupt, WalError, WalHole
 from actcd.wal.log import valid_snapshots
 from actcd.wal.recovery import entries_before
+from actcd.wal.replay import expect_no_hole
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -28,14 +29,26 @@ if TYPE_CHECKING:
 
 
 def check_continuity(
-    backend: Backend, data_dir: Path, wal_dir: Path, fs: FileSystem, snapshot: Snapshot | None, replay: Replay
+    backend: Backend,
+    data_dir: Path,
+    wal_dir: Path,
+    fs: FileSystem,
+    snapshot: Snapshot | None,
+    replay: Replay,
+    *,
+    cuts_at_hole: bool = False,
 ) -> list[Entry]:
-    """Return the entries up to the log's *snapshot* that the store has lost; usually none. Raises InconsistentData."""
+    """Return the entries up to the log's *snapshot* that the store has lost; usually none.
+
+    Raises InconsistentData. Without *cuts_at_hole*, raises WalHole if the log has lost synced entries.
+    """
     store, snap = data_dir / "member" / "db", data_dir / "member" / "snap"
     applied = Index(int.from_bytes(backend.get(APPLIED_INDEX) or b""))
     term = Term(int.from_bytes(backend.get(APPLIED_TERM) or b""))
     first = snapshot.metadata.index if snapshot else 0
     last = replay.entries[-1].index if replay.entries else first
+    if applied <= last and not cuts_at_hole:  # a store that is ahead is the better copy, and gets other advice
+        expect_no_hole(wal_dir, replay, last)
     if applied < first and fs.exists(snapshot_path(snap, first)):
         return []  # that snapshot replaces the store
     if is_unfinished(backend):
@@ -66,13 +79,17 @@ def _follows_restore(wal_dir: Path, fs: FileSystem) -> bool:
     return any(term == BOOTSTRAP_TERM for _, term in valid_snapshots(wal_dir, fs))
 
 
-def rescue_advice(data_dir: Path) -> str:
-    return f"If other members have the data, replace this one. Otherwise keep this directory: {how_to_rescue(data_dir)}"
+def rescue_advice(data_dir: Path, end_index: int = 0) -> str:
+    rescue = how_to_rescue(data_dir, end_index)
+    return f"If other members have the data, replace this one. Otherwise keep this directory: {rescue}"
 
 
-def how_to_rescue(data_dir: Path) -> str:
-    save = join(["actcd", "snapshot", "save", "rescued.db", "--data-dir", str(data_dir), "--without-log"])
-    return f"`{save}` saves its store, for `actcd cluster restore` or `actcd snapshot restore --bump-revision`"
+def how_to_rescue(data_dir: Path, end_index: int = 0) -> str:
+    """Return how to save the store, with the log's entries before *end_index* unless that is 0."""
+    flag = f"--end-index={end_index}" if end_index else "--without-log"
+    saved = "the earlier writes" if end_index else "its store"
+    save = join(["actcd", "snapshot", "save", "rescued.db", "--data-dir", str(data_dir), flag])
+    return f"`{save}` saves {saved}, for `actcd cluster restore` or `actcd snapshot restore --bump-revision`"
 
 
 @contextmanager
@@ -82,5 +99,6 @@ def advising_rescue(data_dir: Path) -> Iterator[None]:
         yield
     except WalError as error:
         if isinstance(error, WalCorrupt | SnapshotNotFound) or getattr(error.__cause__, "errno", 0) == errno.EIO:
-            error.args = (f"{error}. {rescue_advice(data_dir)}",)
+            end_index = error.index if isinstance(error, WalHole) else 0
+            error.args = (f"{error}. {rescue_advice(data_dir, end_index)}",)
         raise

@@ -37,6 +37,7 @@ from actcd.core.raft.node import RaftConfig, RaftNode
 from actcd.core.types import Index, MemberId, Term
 from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.continuity import advising_rescue, check_continuity, rescue_advice
+from actcd.daemon.bootstrap.diverged import expect_not_diverged, unmark_diverged
 from actcd.daemon.bootstrap.errors import BootstrapError, InconsistentData
 from actcd.daemon.bootstrap.existing_cluster import expect_new, expect_no_majority, match_member_id
 from actcd.daemon.bootstrap.first_log import first_entries
@@ -156,6 +157,8 @@ def bootstrap_storage(
     Raises BootstrapError, WalError or StorageError if the data is unusable.  After a missing or damaged file, all
     others are unchanged.
     """
+    if not config.unsafe.force_new_cluster:
+        expect_not_diverged(directory.member, env.fs)
     reserve = ReserveFile(directory.reserve, env.fs)
     reserve.give_up()  # on a full disk, the start needs this space
     snapshots = Snapshotter(directory.snap, env.fs, config.member.max_snapshots)
@@ -172,7 +175,7 @@ def bootstrap_storage(
         backend = env.open_backend(directory.db, reserve.release)
         opened.callback(backend.close)
         if recovered is None:
-            recovered = _recover(directory, env, snapshots, config.member.max_wals, backend, logger)
+            recovered = _recover(config, directory, env, snapshots, backend, logger)
             opened.callback(recovered.wal.close)
         backend.accept()
         snapshots.clear_unfinished()
@@ -235,6 +238,7 @@ def _stand_up(
         own = Member(metadata.node_id, tuple(str(url) for url in config.clustering.initial_advertise_peer_urls))
         expect_no_majority(metadata.cluster_id, own, applier.cluster.voters, env.fetch_cluster)
         recovered = _forced(config, recovered, applier, logger)
+        unmark_diverged(directory.member, env.fs)
     timeout_s = request_timeout_s(config.member.election_timeout_ms / 1000)
     raft = RaftNode(
         RaftConfig(
@@ -345,21 +349,28 @@ def _new_log(
 
 
 def _recover(
+    config: Config,
     directory: DataDirectory,
     env: BootstrapEnv,
     snapshots: Snapshotter,
-    max_wals: int,
     backend: Backend,
     logger: structlog.stdlib.BoundLogger,
 ) -> _Recovered:
     lost: list[Entry] = []
 
     def check(snapshot: Snapshot | None, replay: Replay) -> None:
-        lost[:] = check_continuity(backend, directory.path, directory.wal, env.fs, snapshot, replay)
+        lost[:] = check_continuity(
+            backend, directory.path, directory.wal, env.fs, snapshot, replay, cuts_at_hole=config.unsafe.unsafe_no_fsync
+        )
 
     with advising_rescue(directory.path):
         wal, replay, start, newest = recover(
-            directory.wal, env.fs, snapshots, segment_size_bytes=env.segment_size_bytes, max_wals=max_wals, check=check
+            directory.wal,
+            env.fs,
+            snapshots,
+            segment_size_bytes=env.segment_size_bytes,
+            max_wals=config.member.max_wals,
+            check=check,
         )
     if replay.cut is not None:
         logger.warning(

@@ -64,7 +64,7 @@ def provisional_cluster(folder: SeatFolder) -> Provisional | None:
     index = Index(int(first[1], 16))
 
     def check(replay: Replay) -> None:
-        if replay.entries or replay.hard_state.term > BOOTSTRAP_TERM:
+        if replay.entries or replay.hard_state.term > BOOTSTRAP_TERM or (replay.cut and replay.cut.was_synced):
             raise _HasRun
 
     try:

@@ -1,5 +1,6 @@
 """Members whose files an operator has deleted or exchanged."""
 
+import re
 import shutil
 
 import pytest
@@ -24,7 +25,7 @@ def stopped(make_server):
 
 def keys_count(server):
     server.start()
-    with Client(server.endpoint) as client:
+    with Client(server.endpoint, timeout=120) as client:
         return len(list(client.range(prefix="k")))
 
 
@@ -93,3 +94,66 @@ def test_a_member_whose_folder_is_exchanged_stops_and_both_folders_stay_whole(st
 def test_the_log_from_before_a_restore_is_not_applied_to_the_restored_store(stopped):
     stopped.settings["wal-dir"] = str(rescue(stopped) / "member/wal")
     assert "is that of other data" in refusal(stopped)
+
+
+def save(server, *flags):
+    return run_actcd("snapshot", "save", str(server.directory / "saved.db"), f"--data-dir={server.data_dir}", *flags)
+
+
+def test_a_graceful_stop_and_a_restore_leave_nothing_in_the_log_of_leveldb(stopped):
+    delete_logs(stopped)
+    rescue(stopped)
+    delete_logs(stopped)
+    assert keys_count(stopped) == 30
+
+
+@pytest.mark.long
+def test_the_log_of_leveldb_is_not_needed_for_entries_that_raft_has_dropped(make_server):
+    server = make_server(settings={"max-wals": 1})
+    [first] = server.data_dir.rglob("*.wal")
+    with Client(server.endpoint, timeout=60) as client:
+        for number in range(110):
+            client.put(f"k{number}", b"v" * 1_000_000)
+    wait_for(lambda: not first.exists(), START_TIMEOUT_S, "the first segment is deleted")
+    server.kill()
+    delete_logs(server)
+    assert keys_count(server) == 110
+
+
+def test_a_damaged_value_is_rescued_from_a_log_that_has_all_writes(stopped):
+    def damage_a_value():
+        [path] = stopped.data_dir.rglob("*.records")
+        path.write_bytes(path.read_bytes().replace(b"vvvv", b"vvvw", 1))
+
+    def status():
+        return run_actcd("snapshot", "status", str(stopped.directory / "saved.db")).stdout
+
+    assert save(stopped).returncode == 0
+    expected, sound = status(), shutil.copytree(stopped.data_dir, stopped.directory / "sound")
+    damage_a_value()
+    assert "from the raft log alone" in save(stopped).stdout
+    assert status() == expected
+    shutil.copytree(sound, stopped.data_dir, dirs_exist_ok=True)
+    rescue(stopped)
+    damage_a_value()
+    refused = save(stopped)
+    assert (refused.returncode, "does not reach back" in refused.stderr) == (1, True)
+
+
+def test_a_hole_in_the_log_is_cut_only_at_a_persons_word_or_without_syncs(make_server):
+    server = make_server()
+    with Client(server.endpoint) as client:
+        for number in range(30):
+            client.put(f"k{number}", "v" * 2000)
+    server.kill()
+    delete_logs(server)  # the store loses its writes, as in a power loss
+    [segment] = server.data_dir.rglob("*.wal")
+    with segment.open("r+b") as file:
+        file.seek((file.read(100_000).index(b"k10") // 512 + 1) * 512)
+        file.write(bytes(512))
+    [flag] = set(re.findall(r"--end-index=\d+", refusal(server)))
+    assert run_actcd("dump-log", str(server.data_dir)).returncode == 1
+    assert f"--data-dir {server.data_dir} {flag}" in save(server).stderr
+    assert "The log has a hole" in save(server, flag).stdout
+    server.settings = {"unsafe-no-fsync": True}
+    assert keys_count(server) == 10

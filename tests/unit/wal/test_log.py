@@ -525,7 +525,7 @@ def test_a_tail_cut_anywhere_gives_a_prefix() -> None:
             assert replay.cut is None
         else:
             good = ends[len(kept) - 1]
-            assert replay.cut == (FIRST_NAME, good, size - good)
+            assert replay.cut == (FIRST_NAME, good, size - good, False)
             assert content(fs, f"{FIRST_NAME}.broken") == data
         assert content(fs, FIRST_NAME) == whole[: ends[len(kept) - 1]].ljust(SEGMENT_SIZE_BYTES, b"\0")
 
