@@ -35,6 +35,8 @@ class FollowSeats(NamedTuple):
 
     listed: tuple[Seat, ...]
     reporter: Address[Describe | Collect]
+    allowed_urls: frozenset[str]
+    """The only addresses to dial. A copy of a cluster has stored those of the original's members."""
 
 
 class Decided(NamedTuple):

@@ -94,6 +94,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         identity: Identity,
         known: Mapping[MemberId, Sequence[str]],
         listed: Sequence[Seat] = (),
+        has_seat: bool = False,
         make_client: Callable[[], PeerClient],
         make_engine: MakePeerEngine,
         apply: Address[ApplyMessage],
@@ -110,6 +111,8 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
     ) -> None:
         """*known* are members that the store may not contain yet. A member that is *listed* is dialled at that address.
 
+        With *has_seat*, other addresses are dialled only when SeatActor allows it.
+
         *removed* is called if enough peers report that this one was removed.
 
         *worker* creates snapshots.
@@ -118,6 +121,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         self._identity = identity
         self._known = dict(known)
         self._listed = listed
+        self._allowed_urls = frozenset(seat.url for seat in listed) if has_seat else None
         self._make_client = make_client
         self._make_engine = make_engine
         self._apply = apply
@@ -148,7 +152,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
         crash = partial(self._dispatcher.fatal, type(self).__name__)
         surroundings = TransportEnv(self._make_client(), self._logger, self._clock.wall_s, crash)
         self._links = RaftTransport(self._identity, surroundings, self)
-        self._links.set_members(self._known, ())
+        self._connect(self._known)
         self._outgoing = OutgoingSnapshots(
             self._replies,
             self._raft,
@@ -189,7 +193,7 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             case AskSeat():
                 self._tasks.run(self._ask_seat(message))
             case FollowSeats():
-                self._listed, self._pages.reporter = message
+                self._listed, self._pages.reporter, self._allowed_urls = message
                 self._follow(self._cluster)
             case MembershipUpdate():
                 self._follow(message)
@@ -299,7 +303,12 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
             self._known = {}
         if self._identity.member_id in cluster.removed:
             self._removed()
-        self._links.set_members({**self._known, **members}, cluster.removed)
+        self._connect({**self._known, **members})
+
+    def _connect(self, members: Mapping[MemberId, Sequence[str]]) -> None:
+        if (allowed := self._allowed_urls) is not None:
+            members = {member: urls for member, urls in members.items() if not allowed.isdisjoint(urls)}
+        self._links.set_members(members, self._cluster.removed)
 
     def _activity(self) -> PeerActivityUpdate:
         peers = self._links.peers.items()

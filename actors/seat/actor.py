@@ -25,7 +25,7 @@ from actcd.core.seats.survey import Survey, places
 from actcd.override import override
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
+    from collections.abc import Callable, Collection, Iterable
 
     import structlog
 
@@ -100,6 +100,8 @@ class SeatActor(NodeActor[SeatMessage]):
             own.id, member, self._replies, self.actor_ref, dispatcher.scheduler, clock, logger
         )
         self._connected: Collection[MemberId] = ()
+        self._allowed_urls: frozenset[str] = frozenset()
+        """The addresses that were listed or confirmed since the start."""
         self._status: Status | None = None
         self._started_s = self._changed_s = self._echoed_s = clock.monotonic_s()
         self._due_s: float | None = self._started_s
@@ -108,7 +110,7 @@ class SeatActor(NodeActor[SeatMessage]):
 
     def setup(self) -> None:
         """Offer this seat's reports to the others."""
-        self._peers.tell(FollowSeats(self._own.listed, self.actor_ref))
+        self._allow(seat.url for seat in self._own.listed)
         if self._member is not None:
             self._member.subscribe()
 
@@ -157,7 +159,11 @@ class SeatActor(NodeActor[SeatMessage]):
         if self._own.state is State.EMPTY and policy != self._policy:
             self._own = self._own._replace(note="")
         self._own, self._policy = self._own._replace(listed=listed), policy
-        self._peers.tell(FollowSeats(listed, self.actor_ref))
+        self._allow(seat.url for seat in listed)
+
+    def _allow(self, urls: Iterable[str]) -> None:
+        self._allowed_urls = self._allowed_urls.union(urls)
+        self._peers.tell(FollowSeats(self._own.listed, self.actor_ref, self._allowed_urls))
 
     def _describe(self, then: Callable[[Report], None]) -> None:
         if self._member is None:
@@ -189,6 +195,8 @@ class SeatActor(NodeActor[SeatMessage]):
     def _decide(self, own: Report, survey: Survey) -> None:
         now_s, memory = self._clock.monotonic_s(), self._memory
         memory.see(own, survey, now_s)
+        if confirmed := survey.confirmed_urls(own.members) - self._allowed_urls:
+            self._allow(confirmed)
         self._status = status(survey, memory.earlier)
         if own.state is State.EMPTY and now_s - self._started_s >= REFUSAL_S:
             self._own = self._own._replace(note="")

@@ -200,7 +200,7 @@ class _Leader:
             if report is not None and report.cluster_id in own.replaced:
                 found = f"{seat.name} has the data from before the restore"
             elif report is not None and (
-                report.state is State.SUPERSEDED or (report.id and report.cluster_id not in {0, own.cluster_id})
+                report.state is State.SUPERSEDED or report.cluster_id not in {0, own.cluster_id}
             ):
                 found = f"{seat.name} has the data of another cluster; `actcd cluster rejoin` there moves it aside"
             return Wait(f"a member that can join: {found}")

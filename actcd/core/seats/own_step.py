@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.core.alarms.revisions import describe_revisions
 from actcd.core.membership.cluster import cluster_id_of
 from actcd.core.membership.force_new_cluster import is_removal_credible
+from actcd.core.membership.lost_data import DIVERGED
 from actcd.core.membership.member import Member
 from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
@@ -99,6 +100,11 @@ def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy
             return Become(State.MEMBER)
         case State.SUPERSEDED | State.DAMAGED | State.REMOVED if _awaits_restored(own, survey):
             return Wait("a leader of the restored cluster that lists it")
+        case State.SUPERSEDED if own.note == DIVERGED:
+            return Wait(
+                f"a person: {own.note}. On {own.name}, `actcd cluster rejoin` gives them up, and "
+                "`actcd cluster restore DATA_DIR` gives up the later writes of the others"
+            )
         case State.SUPERSEDED:
             return Wait(f"a person: {own.note}. `actcd cluster rejoin` on {own.name} lets it join that one")
         case State.HELD:
@@ -362,6 +368,14 @@ def _cannot_elect(own: Report, survey: Survey) -> bool:
     return _has_founding_log(own) and len(own.members) - len(lost) < quorum(len(own.members))
 
 
+def _own_leader(own: Report, survey: Survey) -> Report | None:
+    """Return the leader of the cluster of *own*. A cluster that was recovered without *own* may lack its writes."""
+    leader = survey.leader(own.cluster_id)
+    if leader is not None and not own.cluster_id and leader.former_cluster_id != own.former_cluster_id:
+        return None
+    return leader
+
+
 def _start_anew(own: Report, survey: Survey, policy: Policy) -> Become | MoveAside | Wait:
     """Return the step of a damaged or removed seat. Its data stays until a leader shows that it is not needed."""
     if own.state is State.DAMAGED and not policy.rebuilds:
@@ -373,7 +387,7 @@ def _start_anew(own: Report, survey: Survey, policy: Policy) -> Become | MoveAsi
         )
     if own.name not in {seat.name for seat in own.listed}:
         return Wait("a list that contains it again")
-    leader = survey.leader(own.cluster_id if own.id else 0)
+    leader = _own_leader(own, survey)
     if leader is None and (other := survey.leader()):
         return Wait(f"a person: {other.name} leads another cluster. `actcd cluster rejoin` on {own.name} lets it join")
     if leader is None:

@@ -118,7 +118,10 @@ def _check_seats(name: str, survey: Survey) -> None:
 
 
 def _warn_of_silent(name: str, seats: Iterable[Seat], survey: Survey) -> Iterator[str]:
-    if silent := [seat for seat in seats if survey.report(seat) is None and seat.name != name]:
+    unheard = [seat for seat in seats if survey.report(seat) is None and seat.name != name]
+    if original := [seat for seat in unheard if survey.is_of_original(seat)]:
+        yield f"The cluster of {names(original)} runs at other addresses. It goes on unchanged beside this one."
+    if silent := [seat for seat in unheard if seat not in original]:
         yield (
             f"{names(silent)} did not answer. Make sure that they are stopped: while they run and cannot reach {name}, "
             "they may serve as a second cluster."
@@ -159,7 +162,20 @@ def plan_recovery(name: str, survey: Survey) -> Recovery:
     warnings += _warn_of_silent(name, absent, survey)
     if others := [each.name for each in survey.reports if each.state is State.MEMBER and each.name != name]:
         warnings.append(f"{', '.join(others)} will stop serving, and wait for `actcd cluster rejoin`.")
+    warnings += _warn_of_stopped(survey)
     return Recovery(own, tuple(warnings))
+
+
+def _warn_of_stopped(survey: Survey) -> Iterator[str]:
+    """Name the seats whose data cannot be compared, because their members do not run."""
+    for report in survey.reports:
+        if report.state in {State.DAMAGED, State.SUPERSEDED}:
+            yield (
+                f"WARNING: {report.name} is {report.state.value}, but its store may be newer. To see its revision, "
+                "stop it, and run `actcd snapshot save rescued.db --data-dir DATA_DIR` there, with --without-log if "
+                "its log is damaged. To keep that data, run `actcd cluster restore rescued.db` instead. "
+                f"Otherwise {report.name} keeps it until `actcd cluster rejoin`."
+            )
 
 
 def check_rejoin(name: str, found: Status) -> None:

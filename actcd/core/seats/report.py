@@ -31,7 +31,8 @@ class State(Enum):
     DAMAGED = "damaged"
     REMOVED = "removed"
     SUPERSEDED = "superseded"
-    """Another cluster has taken the place of its own: a recovered one, or that of most seats."""
+    """Another cluster has taken the place of its own: a recovered one, that of most seats, or one that has lost
+    committed entries."""
     HELD = "held"
     """A command works on its data."""
     STARTING = "starting"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.core.membership.lost_data import DIVERGED
 from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.seats.listed import Seat
 from actcd.core.seats.report import NoReport, Report, State
@@ -54,11 +55,37 @@ class Survey(NamedTuple):
 
     def answer(self, seat: Seat) -> Report | NoReport:
         answer = self.answers.get(seat, _NOT_ASKED)
+        if self.is_of_original(seat):
+            return NoReport("its list has other addresses for these members, so they may be a copy of its cluster")
         if isinstance(answer, Report) and answer.name != seat.name:
             return NoReport(f"{answer.name} answers at its address {seat.url}")
         if isinstance(answer, Report) and answer.state is State.STARTING:
             return NoReport("it is starting" + (answer.waiting and f", and waits for {answer.waiting}"))
         return answer
+
+    def is_of_original(self, seat: Seat) -> bool:
+        """Return whether the unlisted *seat* knows listed names, but none at its listed address.
+
+        The listed seats then run on copies of its cluster's volumes, or it has not got the list of a move yet.
+        """
+        answer = self.answers.get(seat)
+        if seat in self.listed or not isinstance(answer, Report):
+            return False
+        known = [each for each in places(answer.listed, answer.members) if each.name in dict(self.listed)]
+        return bool(known) and not any(each in self.listed for each in known)
+
+    def confirmed_urls(self, members: Iterable[Member]) -> set[str]:
+        """Return the addresses whose answers show that they belong to this cluster, whose store has *members*.
+
+        A member without a list dials the stored addresses, so it belongs to the cluster that runs at those.
+        """
+        has_stayed = any(seat.url in member.peer_urls for member in members for seat in self.listed)
+        confirmed = set()
+        for seat, answer in self.answers.items():
+            belongs = not self.is_of_original(seat) if isinstance(answer, Report) else answer.has_no_list and has_stayed
+            if belongs:
+                confirmed.add(seat.url)
+        return confirmed
 
     def report(self, seat: Seat) -> Report | None:
         answer = self.answer(seat)
@@ -71,7 +98,8 @@ class Survey(NamedTuple):
     @property
     def heard(self) -> list[Report]:
         """The reports, with those of seats that are starting."""
-        return [it for seat, it in self.answers.items() if isinstance(it, Report) and it.name == seat.name]
+        answers = [(seat, it) for seat, it in self.answers.items() if not self.is_of_original(seat)]
+        return [it for seat, it in answers if isinstance(it, Report) and it.name == seat.name]
 
     @property
     def cluster_ids(self) -> tuple[int, ...]:
@@ -132,6 +160,8 @@ class Survey(NamedTuple):
         answer = self.answer(seat)
         if isinstance(answer, NoReport):
             return f"{seat.name} does not report ({answer.reason})"
+        if answer.note == DIVERGED:
+            return f"{seat.name} waits for {answer.waiting or 'a person'}"
         if answer.state is not State.MEMBER:
             return f"{seat.name} is {answer.state.value}"
         if (leader := self.leader()) is not None and leader.cluster_id != answer.cluster_id:

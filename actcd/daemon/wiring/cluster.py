@@ -32,6 +32,7 @@ from actcd.core.lease.lessor import Lessor
 from actcd.core.mvcc.upkeep.auto_compaction import PeriodicSchedule, RevisionSchedule
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.version import MIN_CLUSTER_VERSION, RELEASES
+from actcd.daemon.bootstrap.diverged import mark_diverged
 from actcd.daemon.listeners.engines import GRPC_OVERHEAD_BYTES, make_peer_engine
 from actcd.daemon.listeners.peer_dialer import peer_client
 from actcd.net.rafthttp.headers import Identity
@@ -129,6 +130,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         cluster_id=booted.metadata.cluster_id,
         is_new=booted.raft.log.last_term <= BOOTSTRAP_TERM and len(booted.known) != 1,  # no peer knows a sole founder
         quota_bytes=config.member.quota_backend_bytes,
+        mark_diverged=lambda: mark_diverged(booted.snap_folder.parent, booted.fs),
     )
     watch = wiring.spawn(
         WatchActor,
@@ -168,6 +170,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         ),
         known=booted.known,
         listed=config.seats.members,
+        has_seat=env.seat is not None,
         make_client=lambda: peer_client(config, env.listeners.peer_tls, env.log_of("peer")),
         make_engine=lambda http, take_over: make_peer_engine(
             http, take_over, env.listeners.peers, env.host.crashed, env.log_of("peer")
