@@ -162,7 +162,7 @@ class StoreChecks:
 
     def applied(self, key: bytes, value: bytes | None) -> None:
         prefix = key[:1]
-        if prefix == RECORDS and value is not None:
+        if prefix == RECORDS and value is not None and not self._checks.allow_fork:
             main, sub, tombstone = record_revision(key)
             self._checks.truth.learn(self._name, main, sub, value, tombstone=tombstone)
         elif prefix == Bucket.LEASE.prefix and value is None:
@@ -176,14 +176,16 @@ class StoreChecks:
 
     def _compare(self, index: int, digest: int) -> None:
         known = self._checks.digests.setdefault(index, digest)
-        if known != digest:
+        if known != digest and not self._checks.allow_fork:
             raise Failure(f"{self._name} has other contents at index {index} than the other members")
 
 
 class Checks:
     """All checks that run with the cluster."""
 
-    def __init__(self, truth: Model, leases: Leases) -> None:
+    def __init__(self, truth: Model, leases: Leases, *, allow_fork: bool = False) -> None:
+        self.allow_fork = allow_fork
+        """Whether synced entries were destroyed on purpose, so that members may have different histories."""
         self.raft = RaftChecks()
         self.truth = truth
         self.leases = leases
@@ -196,11 +198,13 @@ class Checks:
 
     def restarted(self, member: SimMember) -> None:
         """Reset the state of *member*, which has restarted."""
-        self.raft.restarted(member)
+        if not self.allow_fork:
+            self.raft.restarted(member)
 
     def check(self, member: SimMember) -> None:
         """Check *member* after its raft actor has handled a message."""
-        self.raft.check(member)
+        if not self.allow_fork:
+            self.raft.check(member)
 
 
 def _digest(entry: Entry) -> bytes:

@@ -10,20 +10,22 @@ from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.messages.seat import Decided
 from actcd.actors.seat.actor import SeatActor, policy_of
 from actcd.config.schema import Config, SeatSettings
+from actcd.core.membership.lost_data import DIVERGED, Diverged
 from actcd.core.seats.listed import Seat
 from actcd.core.seats.own_step import Become, Begin, MoveAside, Start
 from actcd.core.seats.report import Report, State
 from actcd.core.version import SERVER_VERSION
+from actcd.daemon.bootstrap.diverged import is_diverged
 from actcd.daemon.seats.damage import damage_in
 from actcd.daemon.wiring.environment import CORE, SeatEnv
 from actcd.testing.history.revisions import Failure
 from actcd.wal.log import exists
 from tests.sim.host import SimClock, SimHost, SimTicker
-from tests.sim.member import TICK_S, SimMember, peer_urls, quiet_logger
+from tests.sim.member import TICK_S, SimMember, quiet_logger
 
 
-def seats_of(numbers):
-    return tuple(Seat(f"m{number}", str(peer_urls(number)[0])) for number in sorted(numbers))
+def seats_of(numbers, domain=""):
+    return tuple(Seat(f"m{number}", f"http://m{number}{domain}:2380") for number in sorted(numbers))
 
 
 class Disk(SimMember):
@@ -31,9 +33,18 @@ class Disk(SimMember):
 
     def __init__(self, machine, world, begin):
         self.machine, self.begin, self.cluster_id = machine, begin, begin.cluster_id
+        self.former_cluster_id = begin.former_cluster_id
         self.damage = ""
         """The content of the file `damaged`."""
         super().__init__(machine.number, world.history_of(begin.cluster_id), joining=begin.id)
+
+    @property
+    def wal(self):
+        return self._directory.wal
+
+    @property
+    def is_diverged(self):
+        return is_diverged(self._directory.member, self.fs)
 
     @property
     def has_log(self):
@@ -50,6 +61,9 @@ class Disk(SimMember):
         if damage := damage_in(error):
             self.damage = damage
             self.machine.soon(lambda: self.machine.wait(State.DAMAGED, damage, self.id, self.cluster_id))
+            self.host.end()
+        elif isinstance(error, Diverged) and self._cluster.checks.allow_fork:
+            self.machine.soon(lambda: self.machine.wait(State.SUPERSEDED, DIVERGED, self.id, self.cluster_id))
             self.host.end()
         else:
             super().crashed(actor, error)
@@ -68,10 +82,13 @@ class Disk(SimMember):
         for folder in (self._directory.wal, self._directory.member):
             self.fs.fsync_folder(folder)
 
-    def copy(self):
-        """Return the files of the stopped member, as a snapshot of its volume has them."""
-        kept = (self, self._fuse, self.backend.make_room, self.backend.open_snapshots, self.fs.on_sync)
-        return deepcopy((self.fs, self.backend), {id(each): each for each in kept})
+    def copy(self, to=None):
+        """Return the files of the stopped member, as a snapshot of its volume has them. They are for the disk *to*."""
+        pairs = zip(self._surroundings(), (to or self)._surroundings(), strict=True)
+        return deepcopy((self.fs, self.backend), {id(own): other for own, other in pairs})
+
+    def _surroundings(self):
+        return self, self._fuse, self.backend.make_room, self.backend.open_snapshots, self.fs.on_sync
 
     def put_back(self, files):
         self.fs, self.backend = files
@@ -81,14 +98,15 @@ class Disk(SimMember):
 class Machine:
     def __init__(self, number, world, listed):
         self.number, self.name = number, f"m{number}"
-        self.settings = SeatSettings(members=seats_of(listed), members_min=world.voters_min)
+        self.settings = SeatSettings(members=seats_of(listed, world.domain), members_min=world.voters_min)
         self.disk = None
         self.is_up = False
         self.reporter = None
         """SeatActor, while it can be asked."""
+        self.allowed_urls = frozenset()
         self.state = State.EMPTY
         self._world, self._schedule = world, world.schedule
-        self._random = Random(f"machine {number} {world.seed}")
+        self._random = Random(f"machine {number} {world.seed}{world.domain}")
         self._lobby = None
         self._run_number = 0
 
@@ -102,7 +120,8 @@ class Machine:
 
     def report(self, state, note="", member_id=0, cluster_id=0):
         member_id = self.future_id() if state is State.EMPTY else member_id
-        return Report(self.name, self.settings.members, state, member_id, SERVER_VERSION, cluster_id, note)
+        report = Report(self.name, self.settings.members, state, member_id, SERVER_VERSION, cluster_id, note)
+        return report._replace(former_cluster_id=self.disk.former_cluster_id if self.disk else 0)
 
     def future_id(self):
         return self._random.randrange(1, 1 << 64)
@@ -171,7 +190,9 @@ class Machine:
         if disk is None:
             self.wait(State.EMPTY)
         elif disk.damage:
-            self.wait(State.DAMAGED, disk.damage)
+            self.wait(State.DAMAGED, disk.damage, cluster_id=disk.cluster_id)
+        elif disk.is_diverged:
+            self.wait(State.SUPERSEDED, DIVERGED, cluster_id=disk.cluster_id)
         else:
             self.wait(State.STARTING, cluster_id=disk.cluster_id)
 
@@ -187,21 +208,24 @@ class Machine:
             if not (damage := damage_in(failure.__cause__ or failure)):
                 raise
             disk.live_on()
-            self.wait(State.DAMAGED, damage)
+            self.wait(State.DAMAGED, damage, cluster_id=disk.cluster_id)
             return
         if not has_started:
             disk.end(power=False)
             self.disk = None if is_new and not disk.has_log else disk
             self.fall(power=False)
 
+    def begin(self, begin):
+        self.disk = Disk(self, self._world, begin)
+        self._world.check_first_start(self.disk)
+        self._serve()
+
     def _take(self, decided):
         self._end_run()
         self._schedule.note(self.name, f"decides {type(decided.step).__name__}")
         match decided.step:
             case Begin() as begin:
-                self.disk = Disk(self, self._world, begin)
-                self._world.check_first_start(self.disk)
-                self._serve()
+                self.begin(begin)
             case Start() | Become(State.MEMBER):
                 self._serve()
             case Become(state, note):

@@ -1,13 +1,14 @@
 """One run from a seed: random faults, and then the cluster must become complete by itself.
 
 In most seeds, a disk is lost only while the cluster can bear that. In the others any disk but the last may be lost, and
-the cluster may end without a majority: it must then wait, and say so.
+the cluster may end without a majority: it must then wait, and say so. A complete one gets a fault of double_faults.py.
 """
 
 from random import Random
 
 from actcd.core.seats.report import State
 from actcd.testing.history.revisions import Failure
+from tests.sim.seats import double_faults
 from tests.sim.seats.world import MACHINES, World
 
 FAULTS_S = 60.0
@@ -172,6 +173,7 @@ def run(seed, lines_max=200):
             _check_waiting(world)
         else:
             world.settle()
+            double_faults.strike(world)
     except Failure as failure:
         world.schedule.note("!", str(failure))
         return world, str(failure)

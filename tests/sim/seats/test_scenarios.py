@@ -1,10 +1,15 @@
 """Failures of cluster automation, by their numbers in docs/internals/seats.md, and random runs."""
 
+from random import Random
+
 import pytest
 
+from actcd.core.raft import follower
 from actcd.core.seats import own_step
 from actcd.core.seats.report import State
+from actcd.core.seats.survey import Survey
 from actcd.testing.history.revisions import Failure
+from tests.sim.seats import double_faults
 from tests.sim.seats.machine import Machine
 from tests.sim.seats.nemesis import run
 from tests.sim.seats.world import World
@@ -267,3 +272,20 @@ def test_detects_a_lost_write():
     world.acknowledged.append(b"never written")
     with pytest.raises(Failure, match="lacks the acknowledged writes"):
         world.settle()
+
+
+@extended
+@pytest.mark.parametrize(
+    ("fault", "bug", "failure"),
+    [
+        (double_faults.zeroed_end, (follower, "contradicts", lambda *_: False), "different numbers|given up"),
+        (double_faults.copy_of_another_size, (Survey, "is_of_original", lambda *_: False), "dials the original"),
+        (double_faults.recovery_beside_damage, (own_step, "_own_leader", lambda _, it: it.leader()), "not removed"),
+    ],
+)
+def test_detects_a_missing_protection_against_a_double_fault(monkeypatch, fault, bug, failure):
+    """42, 43 and 44."""
+    fault(founded(), Random(SEED))
+    monkeypatch.setattr(*bug)
+    with pytest.raises(Failure, match=failure):
+        fault(founded(), Random(SEED))

@@ -7,6 +7,7 @@ after the removal of its member was committed. Each cluster also has the checks 
 from dataclasses import replace
 from random import Random
 from types import SimpleNamespace
+from urllib.parse import urlsplit
 
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.seat import Describe, FollowSeats
@@ -44,15 +45,25 @@ class SeatNetwork(Network):
             return Link()
         (one, own_cluster), (other, other_cluster) = places[sender], places[to]
         link.cut = (one, other) in self.cuts or own_cluster != other_cluster
+        link.cut |= not (self._dials(one, other) or self._dials(other, one))
         return link
+
+    def _dials(self, one, other):
+        world = self._world
+        return f"http://{other}{world.domain}:2380" in world.machine_named(one).allowed_urls
 
     def take(self, sender, message):
         """Handle a message of SeatActor to the actor with the peer connections."""
-        machines = {machine.name: machine for machine in self._world.machines.values()}
+        world = self._world
         if isinstance(message, FollowSeats):
-            machines[sender].reporter = message.reporter
+            machine = world.machine_named(sender)
+            machine.reporter, machine.allowed_urls = message.reporter, message.allowed_urls
+            if foreign := [url for url in message.allowed_urls if world.domain not in url]:
+                raise Failure(f"the copy of {sender} dials the original's {min(foreign)}")
             return
-        to, answers = machines[message.url.removeprefix("http://").partition(":")[0]], []
+        host = urlsplit(message.url).hostname
+        owner = world if host.endswith(world.domain) else world.original
+        to, answers = owner.machine_named(host.partition(".")[0]), []
 
         def answer(outcome):
             if not answers:
@@ -80,11 +91,13 @@ class SeatNetwork(Network):
 
 
 class World:
-    def __init__(self, seed, listed=(1, 2, 3), *, voters_min=3, lines_max=200):
+    def __init__(self, seed, listed=(1, 2, 3), *, voters_min=3, lines_max=200, original=None):
+        """With an *original*, this world has other addresses in the same network."""
+        self.original, self.domain = original, ".staging" if original else ""
         self.seed, self.voters_min, self.listed = seed, voters_min, set(listed)
         self.settings = replace(from_seed(seed), authenticates=False, changes_strictly=True, check_s=0.1)
         self.trace = Trace(lines_max)
-        self.schedule = Schedule(Random(f"schedule {seed}"), self.trace)
+        self.schedule = original.schedule if original else Schedule(Random(f"schedule {seed}"), self.trace)
         self.network = SeatNetwork(self)
         self.has_faults = self.is_idle = False
         self.network.calm = True
@@ -95,6 +108,7 @@ class World:
         self.serving = None
         """The cluster that has acknowledged writes."""
         self._histories = {}
+        self._allows_fork = False
         self._removed = set()
         self._random = Random(f"client {seed}")
         self._write()
@@ -108,12 +122,21 @@ class World:
                 schedule=self.schedule,
                 network=self.network,
                 planted=NONE,
-                checks=Checks(Model(), Leases(self.schedule, 2.0)),
+                checks=Checks(Model(), Leases(self.schedule, 2.0), allow_fork=self._allows_fork),
                 faults=SimpleNamespace(installs=lambda _member: None),
                 found_by=lambda _member: None,
                 plant=lambda actor: actor.actor_ref,
             )
         return self._histories[cluster_id]
+
+    def allow_fork(self):
+        """End the checks that need one history. Only then may a member find that its log contradicts the leader's."""
+        self._allows_fork = True
+        for history in self._histories.values():
+            history.checks.allow_fork = True
+
+    def machine_named(self, name):
+        return self.machines[int(name.removeprefix("m"))]
 
     @property
     def members(self):
