@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 BLOCK_BYTES: Final = 16 << 10
 _TABLE_END: Final = Struct("<8sQI")
 """The end of a table of checksums: a mark, the size of the data before the table, and the CRC-32C of the sums."""
+TABLE_END_BYTES: Final = _TABLE_END.size
 _TABLE_MARK: Final = b"actcdsum"
 
 
@@ -51,9 +52,9 @@ class Checksums:
         self.size_bytes += len(data)
 
     def table(self, alignment_bytes: int) -> bytes:
-        """Return the checksums, to be appended to the file. Their size is a multiple of *alignment_bytes*."""
+        """Return the checksums, to be appended to the file. They are padded before their TABLE_END_BYTES."""
         sums = self._sums.tobytes()
-        padding = bytes(-(len(sums) + _TABLE_END.size) % alignment_bytes)
+        padding = bytes(-len(sums) % alignment_bytes)
         return sums + padding + _TABLE_END.pack(_TABLE_MARK, self.size_bytes, google_crc32c.value(sums))
 
     def load_table(self, end: int) -> bool:
@@ -76,14 +77,21 @@ class Checksums:
         end = min(offset + size, self.size_bytes)
         if offset >= end:
             return b""
-        if offset < self._start or end > self._start + len(self._blocks):
-            first, stop = offset // BLOCK_BYTES, -(-end // BLOCK_BYTES)
-            start = first * BLOCK_BYTES
-            blocks = self._file.read_at(start, min(stop * BLOCK_BYTES, self.size_bytes) - start)
-            if _sums_of(blocks) != self._sums[first:stop]:
-                raise changed_on_disk(self._path)
-            self._start, self._blocks = start, blocks
+        is_loaded = self._start <= offset and end <= self._start + len(self._blocks)
+        if not (is_loaded or self.is_intact(offset, size)):
+            raise changed_on_disk(self._path)
         return self._blocks[offset - self._start : end - self._start]
+
+    def is_intact(self, offset: int, size: int) -> bool:
+        """Read the blocks of a range, and return whether they have their checksums. Raises OSError."""
+        end = min(offset + size, self.size_bytes)
+        first, stop = offset // BLOCK_BYTES, -(-end // BLOCK_BYTES)
+        start = first * BLOCK_BYTES
+        blocks = self._file.read_at(start, min(stop * BLOCK_BYTES, self.size_bytes) - start)
+        if _sums_of(blocks) != self._sums[first:stop]:
+            return False
+        self._start, self._blocks = start, blocks
+        return True
 
 
 def _sums_of(data: bytes) -> array[int]:

@@ -6,8 +6,7 @@ the store behind the log's snapshot repeats it from the file. The file is delete
 durable.
 
 Members send no hash, and bbolt has no checksums. So the receiver appends a table with a checksum for each block that it
-has received, which verifies all later reads, and the SHA-256 of both. That is compared only after a fault,
-and by actcd 0.7.0, which takes the table for free space.
+has received, which verifies all later reads. Earlier releases take the table for free space.
 """
 
 from __future__ import annotations
@@ -15,7 +14,6 @@ from __future__ import annotations
 import errno
 import os
 from contextlib import suppress
-from hashlib import sha256
 from typing import TYPE_CHECKING
 
 from actcd.core.alarms.copy_mark import COPY_MARK
@@ -78,7 +76,6 @@ class SnapshotFile:
         self._expect_room()
         self._file = fs.create(self._path)
         self._open = True
-        self._digest = sha256()
         self._checksums = Checksums(self._file, self._path)
         self._head = b""
         """The start of the file, up to the end of its first meta page's contents."""
@@ -88,7 +85,6 @@ class SnapshotFile:
         """Append the next piece. Raises OSError."""
         self._expect_synced()
         self._file.write_at(self._size_bytes, piece)
-        self._digest.update(piece)
         self._checksums.add(piece)
         self._head += piece[: PAGE_HEADER_SIZE_BYTES + META_SIZE_BYTES - len(self._head)]
         self._size_bytes += len(piece)
@@ -135,9 +131,7 @@ class SnapshotFile:
         Slow. Raises OSError or CorruptSnapshotError.
         """
         if not self._size_bytes % SECTOR_SIZE_BYTES:  # otherwise it has a hash, or is cut off
-            table = self._checksums.table(SECTOR_SIZE_BYTES)
-            self._digest.update(table)
-            self._file.write_at(self._size_bytes, table + self._digest.digest())
+            self._file.write_at(self._size_bytes, self._checksums.table(SECTOR_SIZE_BYTES))
         self.sync()
         self._expect_synced()
         self._close()

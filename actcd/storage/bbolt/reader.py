@@ -14,7 +14,7 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple, Self
 
 from actcd.core.progress import ReportProgress, ignore_progress
-from actcd.files.checksums import Checksums
+from actcd.files.checksums import TABLE_END_BYTES, Checksums
 from actcd.files.filesystem import DISK
 from actcd.storage.bbolt.pages import (
     BRANCH_PAGE,
@@ -59,7 +59,7 @@ class HashCheck(Enum):
     IF_PRESENT = auto()
     SKIPPED = auto()
     UNLESS_CHECKSUMS = auto()
-    """Like IF_PRESENT, but if a table of checksums precedes the hash, that verifies the reads instead."""
+    """Like IF_PRESENT, but the file may end with a table of checksums instead, which its size shows."""
 
 
 class _Bucket(NamedTuple):
@@ -99,7 +99,7 @@ class BoltFile:
         self._progress = progress
         self._stage = stage
         self._visited_bytes = 0
-        self._has_table = False
+        self._table: Checksums | None = None
         self._file: File | None = fs.open_to_read(path)
         try:
             size_bytes = self._file.size()
@@ -109,10 +109,11 @@ class BoltFile:
             self._read_at = self._file.read_at
             if hash_check is HashCheck.REQUIRED or (hash_check is not HashCheck.SKIPPED and self.trailer_size_bytes):
                 checksums = Checksums(self._file, path)
-                self._has_table = hash_check is HashCheck.UNLESS_CHECKSUMS and checksums.load_table(self._size_bytes)
-                if not self._has_table:
-                    self._check_hash(self._file, checksums)
+                self._check_hash(self._file, checksums)
                 self._read_at = checksums.read_at
+            elif hash_check is HashCheck.UNLESS_CHECKSUMS and size_bytes % SECTOR_SIZE_BYTES == TABLE_END_BYTES:
+                self._table = self._load_table(self._file)
+                self._read_at = self._table.read_at
             self.meta = self._read_meta()
             self._visited = bytearray(self.meta.page_count)
             self._read_once: set[bytes] = set()
@@ -140,9 +141,16 @@ class BoltFile:
         try:
             return self._read_at(at, size)
         except OSError:
-            if self._has_table:  # the hash shows whether the file is damaged, or only this read has failed
-                self._check_hash(self._file, Checksums(self._file, self._path))
+            # A second read shows whether the file is damaged, or only the first read has failed.
+            if self._table is not None and not self._table.is_intact(at, size):
+                raise self._corrupt(at, "a block differs from the one that was received") from None
             raise
+
+    def _load_table(self, file: File) -> Checksums:
+        table = Checksums(file, self._path)
+        if not table.load_table(self._size_bytes):
+            raise self._corrupt(self._size_bytes, "its table of checksums is invalid")
+        return table
 
     def _check_hash(self, file: File, checksums: Checksums) -> None:
         """Compare the hash, and add the hashed bytes to *checksums*."""

@@ -20,7 +20,6 @@ from actcd.core.types import MemberId
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.pages import BoltError
-from actcd.storage.bbolt.reader import HashCheck
 from actcd.storage.received_snapshot import (
     FREE_BYTES_MIN,
     LOOK_EVERY_BYTES,
@@ -161,15 +160,15 @@ def test_a_snapshot_is_hashed_only_while_it_arrives(tmp_path, monkeypatch):
     assert live(backend) == {b"a"}
 
 
-def test_a_received_file_is_an_ordinary_snapshot(tmp_path):
+def test_a_received_file_is_an_ordinary_database(tmp_path):
     """An earlier release can complete its installation."""
     backend = MemoryBackend()
-    import_into(received(store_with(a="1"), tmp_path, 8), backend, hash_check=HashCheck.REQUIRED)
+    import_into(received(store_with(a="1"), tmp_path, 8), backend)
     assert live(backend) == {b"a"}
 
 
 @pytest.mark.parametrize(
-    "table_at", [None, -544, -52, -44, -37, -36], ids=["intact", "sum", "mark", "size", "huge size", "crc"]
+    "table_at", [None, -532, -20, -12, -5, -4], ids=["intact", "sum", "mark", "size", "huge size", "crc"]
 )
 def test_a_value_that_changes_after_its_arrival_is_not_installed(tmp_path, table_at):
     """That holds also if the table of checksums is damaged."""

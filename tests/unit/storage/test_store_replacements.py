@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from contextlib import closing
 from functools import partial
-from hashlib import sha256
 from random import Random
 from typing import TYPE_CHECKING, NamedTuple, cast
 
@@ -343,7 +342,6 @@ def test_a_received_snapshot_is_complete_or_absent_and_durable_once_it_is_kept(m
     [kept] = folder.glob("*.snap.db")
     whole = kept.read_bytes()
     assert whole.startswith(exported.read_bytes())
-    assert whole.endswith(sha256(whole[:-32]).digest())
     assert seen <= {(), (whole,)}
     seen.clear()
     moments.end()
