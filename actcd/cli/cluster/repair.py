@@ -236,8 +236,12 @@ def _rejoin(given: Invocation) -> None:
     config = config_of(given, is_local=True)
     name = config.member.name
     with _refusals():
-        check_rejoin(name, ask_cluster(config)[1])
+        survey, found = ask_cluster(config)
+        check_rejoin(name, found)
     put_line(f"This moves the data of {name} aside. It then gets the data of the others, as a new member.")
+    for report in survey.reports:
+        if report.name == name and report.note:
+            put_line(f"{name} is {report.state.value}: {printable(report.note)}.")
     _confirm(given, name)
     with _refusals():
         check_rejoin(name, ask_cluster(config)[1])

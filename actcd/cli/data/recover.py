@@ -167,6 +167,7 @@ def shortcomings(saved: Saved | None, folder: SeatFolder) -> Iterator[str]:
         return
     if saved.store_damage:
         yield f"The snapshot was made from the raft log alone: {printable(saved.store_damage.partition('. ')[0])}."
+        yield "If the log has lost its end, too, later writes are missing: check that the revision is the expected one."
     if saved.hole_index:
         yield f"The log has a hole. The entries from {saved.hole_index} on are lost, even if they were acknowledged."
     if not saved.lacking:

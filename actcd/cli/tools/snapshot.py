@@ -112,7 +112,7 @@ def _save_directory(given: Invocation) -> None:
             )
         else:
             saved = save_stopped(folder, path, end_index=given[_END_INDEX])
-            log = "log" if saved.lacking else "whole log"
+            log = "log" if saved.lacking or saved.hole_index or saved.store_damage else "whole log"
             contents = f"It has revision {saved.revision}, and the {log} up to entry {saved.last_index}."
     except (BoltError, NotUsable, StorageError) as error:
         raise CommandError(str(error)) from error

@@ -100,7 +100,8 @@ class _Leader:
         for member in own.members:
             answer = survey.answer(seat := place_of(member, own.listed))
             if isinstance(answer, NoReport) and answer.has_no_list:
-                return f"the list on all members: {seat.name} is an etcd, or runs without it"
+                advice = "" if seat in own.listed else ". If this cluster is a copy, run `actcd member remove` instead"
+                return f"the list on all members: {seat.name} is an etcd, or runs without it{advice}"
             if (report := survey.running(member, own.cluster_id)) and (difference := survey.other_list(report)):
                 return f"the same list on all members: {difference}"
         if not self._seats:

@@ -102,8 +102,8 @@ def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy
             return Wait("a leader of the restored cluster that lists it")
         case State.SUPERSEDED if own.note == DIVERGED:
             return Wait(
-                f"a person: {own.note}. On {own.name}, `actcd cluster rejoin` gives them up, and "
-                "`actcd cluster restore DATA_DIR` gives up the later writes of the others"
+                f"a person: {own.note}. Save the data of both sides with `actcd snapshot save`, and give the wanted "
+                "file to `actcd cluster restore`"
             )
         case State.SUPERSEDED:
             return Wait(f"a person: {own.note}. `actcd cluster rejoin` on {own.name} lets it join that one")

@@ -172,8 +172,8 @@ def _warn_of_stopped(survey: Survey) -> Iterator[str]:
         if report.state in {State.DAMAGED, State.SUPERSEDED}:
             yield (
                 f"WARNING: {report.name} is {report.state.value}, but its store may be newer. To see its revision, "
-                "stop it, and run `actcd snapshot save rescued.db --data-dir DATA_DIR` there, with --without-log if "
-                "its log is damaged. To keep that data, run `actcd cluster restore rescued.db` instead. "
+                "stop it, and run `actcd snapshot save rescued.db --data-dir DATA_DIR` there, and then what it "
+                "advises. To keep that data, run `actcd cluster restore rescued.db` instead. "
                 f"Otherwise {report.name} keeps it until `actcd cluster rejoin`."
             )
 
