@@ -54,8 +54,8 @@ class LeaseClock:
         self.due_s = now_s + min(max((self.ends_s - now_s) / 8, 0.05), RETRY_S_MAX)
 
     def is_over(self, now_s: float) -> bool:
-        """Whether the lease may have expired."""
-        return now_s >= self.ends_s
+        """Whether the lease may have expired.  An early end is final, even if a thread processes a renewal then."""
+        return self.has_ended_early or now_s >= self.ends_s
 
 
 class Renewal:
@@ -66,6 +66,8 @@ class Renewal:
         self.ttl_s = ttl_s
         self.clock = clock
         self.on_lost = on_lost
+        self.holder: object = None
+        """The thread or task that holds a lock or leads by this lease, until it knows of the lease's end."""
 
 
 class Unanswered:

@@ -107,7 +107,7 @@ class AsyncClient(AsyncKeys):
         return self._caller.closing.count > 0
 
     async def close(self) -> None:
-        """End leases, watches and connections.  Calls that are under way fail."""
+        """End leases, watches and connections.  Running calls fail, waiters raise Closed, and locks are lost."""
         await self._connections.close()
 
     @property

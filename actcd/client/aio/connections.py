@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
 from actcd.client.aio.caller import Caller
@@ -12,12 +13,13 @@ from actcd.client.aio.renewer import REVOKE_TIMEOUT_S, Renewer
 from actcd.client.aio.watch import AsyncWatch
 from actcd.client.aio.watch_streams import WatchStreams
 from actcd.client.aio.workers import Workers
-from actcd.client.drivers.aio import Shield, now
+from actcd.client.drivers.aio import Shield, current, interrupts_client, now
 from actcd.client.durations import seconds_of
+from actcd.client.errors import Closed, EtcdError
 from actcd.client.methods import RANGE, REPEATABLE_TXN, TXN
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from google.protobuf.message import Message
 
@@ -81,6 +83,22 @@ class Connections(NamedTuple):
         """Whether close() has begun.  Calls still work while it revokes the leases."""
         return self.renewer.is_closed
 
+    def check_open(self) -> None:
+        """Raise Closed if close() has begun."""
+        if self.is_closing:
+            raise Closed("the client is closed")
+
+    @contextmanager
+    def while_open(self) -> Iterator[None]:
+        """Replace the outcome of a wait by Closed if close() has begun, whose revocations may have caused it."""
+        self.check_open()
+        try:
+            yield
+        except EtcdError:
+            self.check_open()
+            raise
+        self.check_open()
+
     @property
     def left_s(self) -> float:
         """The remaining time of the operation."""
@@ -134,13 +152,15 @@ class Connections(NamedTuple):
     async def close(self) -> None:
         """Revoke the leases, and end watches, connections and background tasks."""
         self.calls.shield.check_loop()
-        await Shield().start(self._close, must_finish=True).result()
+        closer = current()
+        await Shield().start(lambda: self._close(closer), must_finish=True).result()
         await self.workers.join()
 
-    async def _close(self) -> None:
+    async def _close(self, closer: object) -> None:
         try:
-            await self.renewer.close()
-            await self.calls.shield.settle(REVOKE_TIMEOUT_S)
+            await self.renewer.close(closer)
+            if not interrupts_client():
+                await self.calls.shield.settle(REVOKE_TIMEOUT_S)
         finally:
             await self.watches.close()
             self.streams.close()

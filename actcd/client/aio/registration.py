@@ -92,7 +92,8 @@ class AsyncRegistration(Startable):
             await lease.close()
             return
         request = rpc.PutRequest(key=self._key, value=self._value, lease=lease.id)
-        await self._connections.call(REGISTER, request, self._key)
+        with self._connections.while_open():
+            await self._connections.call(REGISTER, request, self._key)
         self._is_put = True
 
     async def _keep(self) -> None:

@@ -170,17 +170,20 @@ class AsyncTenure:
             self._clear_failure()
             self._places.append(place)
             self._note_overlap(task)
-            await lease.start()
-            answer = await connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
-            revision = revision_of(answer)
-            if is_first(answer):
-                place.served_revision = answer.header.revision
-            else:
-                place.served_revision = await Retries(connections.calls, f"the wait for {self._name}").persist(
-                    lambda: self._wait(connections, lease, revision, is_wanted),
-                    lambda: min(connections.deadline_s, now() + lease.remaining),
-                )
-            lease.check()
+            with connections.while_open():
+                await lease.start()
+                answer = await connections.txn(self._queue.enqueue(lease.id, encode(value)), repeatable=True)
+                revision = revision_of(answer)
+                if is_first(answer):
+                    place.served_revision = answer.header.revision
+                else:
+                    place.served_revision = await Retries(connections.calls, f"the wait for {self._name}").persist(
+                        lambda: self._wait(connections, lease, revision, is_wanted),
+                        lambda: min(connections.deadline_s, now() + lease.remaining),
+                    )
+                lease.check()
+                if place.served_revision:
+                    lease._set_holder(task)  # noqa: SLF001 - not for programs
             if place.served_revision and place in self._places:  # another task may have ended it meanwhile
                 place.revision = revision
                 return place

@@ -43,7 +43,8 @@ class Barrier:
 
     def wait(self, timeout: Duration | None = None) -> bool:
         """Wait until the barrier is open; return False if it is closed for *timeout* seconds."""
-        return wait_for_deletion(self._connections.within(timeout), self._key)
+        with self._connections.while_open():
+            return wait_for_deletion(self._connections.within(timeout), self._key)
 
 
 class _Entry(NamedTuple):
@@ -76,18 +77,20 @@ class DoubleBarrier:
         Raises Conflict if they have entered without this one.
         """
         connections = self._connections.within(timeout)
-        lease, ready_revision = connections.lease(self._ttl), 0
+        lease, entry = connections.lease(self._ttl), None
         try:
-            lease.start()
-            mine = self._waiters + b"%x" % lease.id
-            connections.txn(create(mine, b"", lease.id), repeatable=True)
-            ready_revision = self._wait_for_round(connections, mine)
+            with connections.while_open():
+                lease.start()
+                mine = self._waiters + b"%x" % lease.id
+                connections.txn(create(mine, b"", lease.id), repeatable=True)
+                ready_revision = self._wait_for_round(connections, mine)
+            entry = _Entry(lease, ready_revision) if ready_revision else None
         finally:
-            if ready_revision:
-                self._entries.append(_Entry(lease, ready_revision))
+            if entry is not None:
+                self._entries.append(entry)
             else:
                 lease.close()
-        return ready_revision > 0
+        return entry is not None
 
     def leave(self, timeout: Duration | None = None) -> bool:
         """Wait until all clients of this round leave; return False if this one left alone, after *timeout* seconds."""
@@ -96,7 +99,8 @@ class DoubleBarrier:
         except IndexError:
             return True
         try:
-            return self._leave(self._connections.within(timeout), entry)
+            with self._connections.while_open():
+                return self._leave(self._connections.within(timeout), entry)
         finally:
             entry.lease.close()
 

@@ -108,7 +108,7 @@ class Client(Keys):
         return self._caller.closing.count > 0
 
     def close(self) -> None:
-        """End leases, watches and connections.  Calls that are under way fail."""
+        """End leases, watches and connections.  Running calls fail, waiters raise Closed, and locks are lost."""
         self._connections.close()
 
     @property

@@ -78,7 +78,7 @@ class Lease(Startable):
     @property
     def remaining(self) -> float:
         """The minimum number of seconds until the lease expires."""
-        return 0.0 if self.lost else self.clock.ends_s - now()
+        return 0.0 if self.lost else max(self.clock.ends_s - now(), 0.0)
 
     def check(self) -> None:
         """Raise LeaseLost if the lease may have ended."""
@@ -113,6 +113,11 @@ class Lease(Startable):
         self._process_id = os.getpid()
         self._renewal = Renewal(self.id, self.ttl, self.clock, self._on_lost)
         connections.renewer.add(self._renewal)
+
+    def _set_holder(self, holder: object) -> None:
+        """Make the client's close() call on_lost, unless the thread *holder* is its caller."""
+        assert self._renewal is not None, "it is not granted"
+        self._renewal.holder = holder
 
     def close(self) -> None:
         """Revoke the lease, which deletes its keys.  If no member answers before its end, it expires."""

@@ -91,6 +91,7 @@ class Queue:
         return None if kv is None else bytes(kv.value)
 
     def _take_key(self, kv: KeyValue) -> KeyValue | None:
+        self._connections.check_open()  # close() waits only for deletions that have begun
         answer = self._connections.within(FINISH_S_MAX).txn(take_key(kv.key, kv.mod_revision), repeatable=False)
         return kv if answer.succeeded else None
 

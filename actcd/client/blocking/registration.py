@@ -93,7 +93,8 @@ class Registration(Startable):
             lease.close()
             return
         request = rpc.PutRequest(key=self._key, value=self._value, lease=lease.id)
-        self._connections.call(REGISTER, request, self._key)
+        with self._connections.while_open():
+            self._connections.call(REGISTER, request, self._key)
         self._is_put = True
 
     def _keep(self) -> None:
