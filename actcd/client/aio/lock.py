@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Self
 
 from actcd.client.aio.tenure import AsyncTenure
 from actcd.client.drivers.aio import current, for_caller
+from actcd.client.durations import wait_limit_s
 from actcd.client.errors import NotHeld
 
 if TYPE_CHECKING:
@@ -20,10 +21,11 @@ class AsyncLock(AsyncTenure):
 
     @for_caller
     async def acquire(self, timeout: Duration | None = None) -> bool:
-        """Wait for the lock; return False if it was not free within *timeout* seconds."""
-        if timeout is None and self._queue.is_exclusive and any(self._is_mine(place) for place in list(self._blocks)):
+        """Wait for the lock; return False if it was not free within *timeout* seconds.  True waits, as None does."""
+        limit_s = wait_limit_s(timeout)
+        if limit_s is None and self._queue.is_exclusive and any(self._is_mine(place) for place in list(self._blocks)):
             raise RuntimeError(f"{self._name}: this object is in use by the same task, which would wait for itself")
-        return await self._begin(b"", timeout) is not None
+        return await self._begin(b"", limit_s) is not None
 
     @for_caller
     async def release(self) -> None:

@@ -15,7 +15,7 @@ from actcd.client.blocking.watch import Watch
 from actcd.client.blocking.watch_streams import WatchStreams
 from actcd.client.blocking.workers import Workers
 from actcd.client.drivers.blocking import Shield, current, interrupts_client, now
-from actcd.client.durations import seconds_of
+from actcd.client.durations import wait_limit_s
 from actcd.client.errors import Closed, EtcdError
 from actcd.client.methods import RANGE, REPEATABLE_TXN, TXN
 
@@ -77,7 +77,8 @@ class Connections(NamedTuple):
 
     def within(self, timeout_s: Duration | None) -> Self:
         """Return the same connections for an operation that ends after *timeout_s*; None: it has no limit."""
-        return self._replace(deadline_s=math.inf if timeout_s is None else now() + seconds_of(timeout_s))
+        limit_s = wait_limit_s(timeout_s)
+        return self._replace(deadline_s=math.inf if limit_s is None else now() + limit_s)
 
     @property
     def is_closing(self) -> bool:

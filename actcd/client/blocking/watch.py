@@ -13,7 +13,7 @@ from actcd.client.blocking.retries import Retries
 from actcd.client.columns import RESPONSE_BYTES_MIN, uniform_batches
 from actcd.client.cursor import Cursor, Watched, ended
 from actcd.client.drivers.blocking import Lock, Startable, now
-from actcd.client.durations import seconds_of
+from actcd.client.durations import wait_limit_s
 from actcd.client.errors import (
     Closed,
     Compacted,
@@ -158,7 +158,8 @@ class Watch(Startable, Generic[E]):
 
     def next(self, timeout: Duration | None = None) -> E | None:
         """Return the next event; None if there is none within *timeout* seconds, or the watch is closed."""
-        deadline_s = None if timeout is None else now() + seconds_of(timeout)
+        limit_s = wait_limit_s(timeout)
+        deadline_s = None if limit_s is None else now() + limit_s
         while not self._events:
             if self._is_closed:
                 return None
