@@ -271,10 +271,12 @@ class AsyncCache(Startable, Mapping[str, Item]):
 
     async def _catch_up(self) -> None:
         """Advance the revision if nothing has changed since, though the store's revision is higher."""
-        revision, count = self.revision, len(self._items)
+        with self._state:
+            revision, count = self.revision, len(self._items)
         request = rpc.RangeRequest(
             key=self._watched.key, range_end=self._watched.end, keys_only=True, limit=1, min_mod_revision=revision + 1
         )
         answer = await self._connections.read(request)
-        if not answer.kvs and answer.count == count and self.revision == revision:
-            self.revision = max(self.revision, answer.header.revision)
+        with self._state:
+            if not answer.kvs and answer.count == count and self.revision == revision:
+                self.revision = max(self.revision, answer.header.revision)

@@ -100,21 +100,25 @@ class AsyncRange(Startable):
         return self
 
     async def __anext__(self) -> Item:
-        while not self._items:
-            if self._is_closed or not self._pages.has_next:
-                raise StopAsyncIteration
-            await self._fill()
-        return self._items.popleft()
+        while not self._is_closed:
+            try:
+                return self._items.popleft()
+            except IndexError:
+                pass
+            if not await self._fill():
+                break
+        raise StopAsyncIteration
 
-    async def _fill(self) -> None:
-        """Read the next page, unless another task has done so meanwhile."""
+    async def _fill(self) -> bool:
+        """Read the next page, unless another task has done so meanwhile.  Return whether items may be left."""
         async with self._reading:
             if self._pages.has_next and not (self._items or self._is_closed):
                 page = await self._pages.read()
                 if not page.keys_count:
                     warn_of_slash("range", *self._pages.interval)
                 self._first = self._first or page._replace(items=[])
-                self._items.extend(() if self._is_closed else page.items)
+                self._items.extend(page.items)
+            return bool(self._items) or self._pages.has_next
 
     def _first_page(self) -> Page:
         opened(self)

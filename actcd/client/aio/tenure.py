@@ -191,22 +191,23 @@ class AsyncTenure:
         finally:
             if not place.revision:
                 self._forget(place)
-                if not any(other.owner is task for other in self._places):
+                if not any(other.owner is task for other in list(self._places)):
                     self._failed[task] = list(self._places)
                 try:
                     await lease.close()
                 finally:
                     self._note_overlap(task)
 
-    async def _end(self, place: Place | None, *, may_raise: bool = True) -> None:
-        """Remove *place* from the queue, unless that has happened.  Raises LeaseLost with the option raise_on_lost."""
+    async def _end(self, place: Place | None, *, may_raise: bool = True) -> bool:
+        """Remove *place* from the queue; False if that has happened.  Raises LeaseLost with raise_on_lost."""
         if place is None or not self._forget(place):
-            return
+            return False
         try:
             if self._raise_on_lost and may_raise and place.revision and await self._is_lost(place):
                 raise LeaseLost(f"{self._name} was lost before its release")
         finally:
             await place.lease.close()
+        return True
 
     def _forget(self, place: Place) -> bool:
         try:

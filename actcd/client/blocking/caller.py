@@ -11,6 +11,7 @@ from __future__ import annotations
 import math
 import sys
 import warnings
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.client import fixture_guard
@@ -355,7 +356,9 @@ class Caller:
         self._present = None
         for old in list(self._channels):
             old.retire()
-        self._channels = [old for old in self._channels if not old.is_closed]
+            if old.is_closed:
+                with suppress(ValueError):  # in place, because another thread may be adding or removing one
+                    self._channels.remove(old)
 
     def _connect_to(self, endpoint: Endpoint, connect_s: float) -> Channel:
         self._retire()

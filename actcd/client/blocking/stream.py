@@ -51,16 +51,16 @@ class Stream(Startable):
         if not self._method.has_request_stream:
             raise TypeError(f"{self._method.verb} has a single request")
         self.start()
-        if self._call is None or self._is_closed:
+        if (call := self._call) is None or self._is_closed:
             raise Closed("the stream is closed")
         self._may_repeat = False
-        self._call[1].send(request)
+        call[1].send(request)
 
     def close(self) -> None:
         """End the call, and the iteration over it."""
         self._is_closed = True
-        if self._call is not None:
-            self._call[1].cancel()
+        if (call := self._call) is not None:
+            call[1].cancel()
 
     def __iter__(self) -> Self:
         return self
@@ -86,7 +86,8 @@ class Stream(Startable):
                     self._may_repeat = False
                     return method.response.FromString(answer)
                 outcome = exchange.outcome
-                self._is_closed |= not outcome.code
+                if not outcome.code:
+                    self._is_closed = True
             if not self._is_closed:
                 failures_count += 1
                 deadline_s = self._opening_deadline_s if self._may_repeat else 0.0

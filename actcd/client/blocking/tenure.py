@@ -192,22 +192,23 @@ class Tenure:
         finally:
             if not place.revision:
                 self._forget(place)
-                if not any(other.owner is thread for other in self._places):
+                if not any(other.owner is thread for other in list(self._places)):
                     self._failed[thread] = list(self._places)
                 try:
                     lease.close()
                 finally:
                     self._note_overlap(thread)
 
-    def _end(self, place: Place | None, *, may_raise: bool = True) -> None:
-        """Remove *place* from the queue, unless that has happened.  Raises LeaseLost with the option raise_on_lost."""
+    def _end(self, place: Place | None, *, may_raise: bool = True) -> bool:
+        """Remove *place* from the queue; False if that has happened.  Raises LeaseLost with raise_on_lost."""
         if place is None or not self._forget(place):
-            return
+            return False
         try:
             if self._raise_on_lost and may_raise and place.revision and self._is_lost(place):
                 raise LeaseLost(f"{self._name} was lost before its release")
         finally:
             place.lease.close()
+        return True
 
     def _forget(self, place: Place) -> bool:
         try:

@@ -6,6 +6,7 @@ from __future__ import annotations
 import math
 from collections import deque
 from contextlib import suppress
+from threading import RLock
 from typing import TYPE_CHECKING, Final, Generic, Self, TypeVar
 
 from actcd.client.blocking.ranges import read_pages
@@ -73,6 +74,8 @@ class Watch(Startable, Generic[E]):
         self._subscription: Subscription | None = None
         self._is_started = False
         self._reading = Lock()
+        self._state = RLock()
+        """Guards `_events`, and the cursor while events move there.  Unlike `_reading`, no wait holds it."""
         self._events: deque[E] = deque()
         self._batches: Iterator[list[Event]] | None = None
         """The rest of a long response, which the cursor has not passed yet."""
@@ -89,7 +92,8 @@ class Watch(Startable, Generic[E]):
     @property
     def revision(self) -> int:
         """The last revision whose changes have all been returned.  Another watch may start at the next one."""
-        return self._events[0].revision - 1 if self._events else self._cursor.next_revision - 1
+        with self._state:
+            return self._events[0].revision - 1 if self._events else self._cursor.next_revision - 1
 
     @property
     def is_connected(self) -> bool:
@@ -150,35 +154,48 @@ class Watch(Startable, Generic[E]):
         return self
 
     def __next__(self) -> E:
-        while not self._events:
+        while True:
+            with self._state:
+                if self._events:
+                    return self._events.popleft()
             if self._is_closed:
                 raise StopIteration
             self._receive_exclusively(None)
-        return self._events.popleft()
 
     def next(self, timeout: Duration | None = None) -> E | None:
         """Return the next event; None if there is none within *timeout* seconds, or the watch is closed."""
         limit_s = wait_limit_s(timeout)
         deadline_s = None if limit_s is None else now() + limit_s
-        while not self._events:
+        while True:
+            with self._state:
+                if self._events:
+                    return self._events.popleft()
             if self._is_closed:
                 return None
             try:
                 self._receive_exclusively(deadline_s)
             except TimeoutError:
                 return None
-        return self._events.popleft()
 
     def revisions(self) -> Iterator[list[E]]:
         """Yield the events of each revision together, as the transaction made them."""
-        for event in self:
-            together = [event]
-            while self._events and self._events[0].revision == event.revision:
+        while True:
+            if together := self._pop_revision():
+                yield together
+            elif self._is_closed:
+                return
+            else:
+                self._receive_exclusively(None)
+
+    def _pop_revision(self) -> list[E]:
+        with self._state:
+            together = [self._events.popleft()] if self._events else []
+            while together and self._events and self._events[0].revision == together[0].revision:
                 together.append(self._events.popleft())
-            yield together
+            return together
 
     def _has_backlog(self) -> bool:
-        """Whether an event has arrived that was not returned yet."""
+        """Whether an event has arrived that was not returned yet.  Only for a watch with one reader."""
         if self._subscription is not None and (event := self.next(0)) is not None:
             self._events.appendleft(event)
         return bool(self._events)
@@ -253,7 +270,8 @@ class Watch(Startable, Generic[E]):
         namespace = self._connections.namespace
         if namespace is not None:
             events = [_outside(event, namespace) for event in events]
-        self._events.extend(self._cursor.take_events(events))
+        with self._state:
+            self._events.extend(self._cursor.take_events(events))
         self._is_denied = False
         self._failures_count = 0
 
@@ -292,7 +310,8 @@ class Watch(Startable, Generic[E]):
             request, deadline_s, self._about, gets_progress_answers=self._gets_progress_answers
         )
         if self._is_closed:  # by another thread
-            self._drop()
+            subscription.cancel()
+            self._subscription = None
         return subscription
 
     def _resume(self, deadline_s: float | None) -> None:
@@ -360,10 +379,11 @@ class Watch(Startable, Generic[E]):
                 pages = [page for page in read_pages(self._connections, request)]
                 break
         reload = Reload([item for page in pages for item in page.items], pages[0].revision)
-        self._cursor = Cursor(watched, reload.revision + 1)
-        self._cursor.seen_revision = reload.revision
-        self._is_started, self._needs_load, self._batches = True, False, None
-        self._events.append(reload)  # type: ignore[arg-type]  # only watches that reload get here
+        with self._state:
+            self._cursor = Cursor(watched, reload.revision + 1)
+            self._cursor.seen_revision = reload.revision
+            self._is_started, self._needs_load, self._batches = True, False, None
+            self._events.append(reload)  # type: ignore[arg-type]  # only watches that reload get here
 
 
 def _outside(event: Event, namespace: KeyNamespace) -> Event:
