@@ -69,6 +69,9 @@ MEMBERS: Final = METHODS["MemberList"]._replace(verb="list members")
 STATUS: Final = METHODS["Status"]._replace(verb="status")
 AUTHENTICATE: Final = METHODS["Authenticate"]._replace(verb="log in as")
 
+WAITING: Final = frozenset(("/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"))
+"""Paths of the calls that wait at the server.  They share no connection with writes, which may have to reset it."""
+
 
 def find_method(name: str, response: type[Message] | None, repeatable: bool | None) -> Method:
     """Return one of etcd's methods by its name or path, or any other by its path and *response*; raises ValueError."""

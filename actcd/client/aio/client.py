@@ -21,7 +21,7 @@ from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import opened
 from actcd.client.items import Event, Reload, encode, interval, name_of
 from actcd.client.log import logger
-from actcd.client.methods import find_method
+from actcd.client.methods import WAITING, find_method
 from actcd.client.recipes import lock_queue, read_queue, semaphore_queue, write_queue
 from actcd.client.settings import CONNECT_TIMEOUT_S, TIMEOUT_S, read_settings
 
@@ -129,7 +129,9 @@ class AsyncClient(AsyncKeys):
         Other methods need their path, and the type of their *response*.  Only a *repeatable* call is sent again after
         a failure; by default, those of etcd's methods that are harmless a second time.
         """
-        return await self._caller.call(find_method(method, response, repeatable), request, timeout_s=timeout)
+        found = find_method(method, response, repeatable)
+        caller = self._connections.watches if found.path in WAITING else self._caller
+        return await caller.call(found, request, timeout_s=timeout)
 
     def stream(
         self,

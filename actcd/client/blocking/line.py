@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.client.drivers.blocking import Channel, complete, now
 from actcd.client.errors import EtcdError, TooManyRequests, Unauthenticated, Unavailable, error_of
 from actcd.client.headers import checked_fields, request_block
-from actcd.client.methods import AUTHENTICATE
+from actcd.client.methods import AUTHENTICATE, WAITING
 from actcd.client.outcome import DEADLINE_EXCEEDED, UNAVAILABLE, Outcome, WireError
 from actcd.client.settings import CallInfo, checked_token
 from actcd.proto import rpc_pb2 as rpc
@@ -119,7 +119,7 @@ class Line:
                 Exchange(channel, call).end()
         except BaseException as error:
             channel.cancel(call)
-            if method.may_write:
+            if method.may_write and method.path not in WAITING:
                 channel.drop_cancelled_write()
             if isinstance(error, TimeoutError):
                 return Outcome(DEADLINE_EXCEEDED, "no answer within the time for the call", refused=not call.id)

@@ -79,6 +79,7 @@ class Channel:
         self._stall_check: asyncio.TimerHandle | None = None
         self._drain_end: asyncio.TimerHandle | None = None
         self._is_draining = False
+        self._may_reset = True
         self._resumes_at_once = True
         self._started_s = now()
         note_fork(self)
@@ -193,6 +194,11 @@ class Channel:
             self._notify()
             self._flush()
 
+    def forbid_reset(self) -> None:
+        """Make the server learn of the connection's end despite lost packets.  A reset is not retransmitted."""
+        self._may_reset = False
+        reset_at_close(self._socket, resets=False)
+
     def drop_cancelled_write(self, checks_count: int = STALL_CHECKS) -> None:
         """End the connection if its packets are being lost, so that the write does not arrive later."""
         if self._stall_check is not None:
@@ -300,7 +306,7 @@ class Channel:
         if self.http2.closed:
             return
         self.http2.close(reason)
-        reset_at_close(self._socket, resets=self.http2.has_given_up)
+        reset_at_close(self._socket, resets=self._may_reset and self.http2.has_given_up)
         if self._loop.is_closed():
             self._socket.close()
             return

@@ -3,11 +3,13 @@
 import asyncio
 import socket
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pytest
 
 from actcd.client import AsyncClient, Client, OutcomeUnknown
+from actcd.proto.election_pb2 import CampaignRequest, CampaignResponse
+from actcd.proto.lock_pb2 import LockRequest, LockResponse
 from actcd.proto.rpc_pb2 import StatusRequest
 from actcd.testing import Node
 from tests.e2e.commands.background import Backgrounds
@@ -88,6 +90,57 @@ def test_a_proxy_drops_it_too(command, relay, tmp_path):
         with relay.dropping_packets():
             abandon_a_write(client, relay, 0.3)
         assert client.get("late") is None
+
+
+def lock(client, lease, timeout_s=100):
+    request = LockRequest(name=b"held", lease=lease)
+    return client.call("/v3lockpb.Lock/Lock", request, response=LockResponse, timeout=timeout_s).key
+
+
+def campaign(client, lease):
+    request = CampaignRequest(name=b"held", lease=lease)
+    return client.call("/v3electionpb.Election/Campaign", request, response=CampaignResponse, timeout=100).leader.key
+
+
+@pytest.mark.parametrize("way", ["grpc-proxy", pytest.param("direct", marks=pytest.mark.client)])
+def test_waiting_calls_outlast_an_abandoned_write_and_an_abandoned_lock(way, make_client, relay, tmp_path):
+    store = relay.target.client
+    with ThreadPoolExecutor() as pool, ExitStack() as stack:
+        server, flag = relay, "--dial-keepalive-timeout=1000s"
+        if way != "direct":
+            server = stack.enter_context(proxying(proxy_of(actcd(), way), tmp_path, [relay], flag))
+        client = stack.enter_context(make_client(server.endpoint, timeout=40, keepalive_time=1000))
+        key, waiting = lock(client, client.grant_lease(1000)), []
+        for call in (lock, campaign):
+            waiting.append(pool.submit(call, client, client.grant_lease(1000)))
+            wait_for(lambda: store.count(prefix="held/") == 1 + len(waiting), 40, "the call waits")
+        with relay.dropping_packets():
+            abandon_a_write(client, relay, 2)
+            with pytest.raises(OutcomeUnknown):
+                lock(client, store.grant_lease(1000), 1)
+        for each in waiting:
+            store.delete(key)
+            key = each.result()
+        wait_for(lambda: not any(size for size, _ in relay.undelivered()), 60, "all packets have arrived")
+        wait_for(lambda: list(relay.target.dump()) == [key.decode()], 40, "only the holder has a key")
+
+
+def test_the_member_learns_that_a_proxy_has_given_up_its_waiting_calls(relay, tmp_path):
+    store = relay.target.client
+    with (
+        ThreadPoolExecutor() as pool,
+        proxying(proxy_of(actcd(), "grpc-proxy"), tmp_path, [relay]) as proxy,
+        Client(proxy.endpoint, timeout=40) as writer,
+        Client(proxy.endpoint, keepalive_time=1000) as waiter,
+    ):
+        lock(store, writer.grant_lease(1000))
+        pool.submit(lock, waiter, writer.grant_lease(1000))
+        wait_for(lambda: store.count(prefix="held/") == 2, 40, "the call waits")
+        with relay.dropping_packets():
+            abandon_a_write(writer, relay, 0.3)
+            waiter.close()
+            wait_for(lambda: any(size and is_closed for size, is_closed in relay.undelivered()), 40, "it is closed")
+        wait_for(lambda: store.count(prefix="held/") == 1, 60, "the waiter's key is deleted")
 
 
 def test_a_killed_mirror_leaves_no_write(relay, tmp_path):

@@ -2,7 +2,7 @@
 
 There is one connection per endpoint, and calls go to the healthy endpoints in turn.  A member is healthy while it
 answers a regular linearizable read, which a learner does not, nor a member that hangs, lags or is cut off.  Reads,
-watches and renewals in flight leave an unhealthy member.
+watches and renewals in flight leave an unhealthy member.  Lock and Campaign have a second connection (waiting.py).
 
 Failed calls are repeated at another member by the rules of the Python client, so a write only if it had no effect.
 While no member is connected, calls wait.  If a call could not be sent in time, its error has the text by which Go
@@ -21,6 +21,7 @@ from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.client.drivers.aio import now
 from actcd.client.errors import reason_of
+from actcd.client.methods import WAITING
 from actcd.client.outcome import Outcome, WireError
 from actcd.core.metrics import Sample
 from actcd.net import supervision
@@ -47,6 +48,7 @@ from actcd.proxy.grpcproxy.metadata import TOKENS
 from actcd.proxy.grpcproxy.methods import MEMBER_LIST, RANGE, REPEATABLE, RESUMABLE, WATCH
 from actcd.proxy.grpcproxy.upstream.link import DEADLINE_EXCEEDED, LEFT, Link, outcome_of
 from actcd.proxy.grpcproxy.upstream.picker import RoundRobinPicker
+from actcd.proxy.grpcproxy.upstream.waiting import WaitingCalls
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
@@ -87,10 +89,11 @@ STAY_S: Final = 10.0
 class EndpointState:
     """One endpoint, and the connection to it if there is one."""
 
-    __slots__ = ("link", "task")
+    __slots__ = ("link", "task", "waiting")
 
     def __init__(self) -> None:
         self.link: Link | None = None
+        self.waiting: WaitingCalls | None = None
         self.task: asyncio.Task[None] | None = None
 
 
@@ -221,6 +224,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 continue
             pause_s, is_logged = RECONNECT_S, False
             member.link = Link(channel)
+            member.waiting = WaitingCalls(lambda: self._connect(endpoint))
             self._run(self._check_health(endpoint, member.link))
             self._run(self._limit_stay(endpoint, member.link))
             self._rotation.ready(endpoint, yes=True)
@@ -233,6 +237,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 if self._members.get(endpoint) is member:
                     self._rotation.ready(endpoint, yes=False)
                 channel.drain(LEAVING_S)
+                member.waiting.retire()
 
     async def _check_health(self, endpoint: str, link: Link) -> None:
         """Check the member while *link* is its connection.  A denied permission counts as an answer."""
@@ -341,14 +346,21 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
             if endpoint is None:
                 return NO_CONNECTION
             is_last = endpoint in tried or len(tried) + 1 >= len(self._rotation.endpoints)
-            link = self._link_to(endpoint)
-            outcome = await link.ask(forward.method, forward.body, forward.metadata, until_s, may_leave=not is_last)
+            outcome = await self._ask(endpoint, forward, until_s, may_leave=not is_last)
             if isinstance(outcome, bytes):
                 return outcome
             repeatable = forward.method in REPEATABLE and outcome is not DEADLINE_EXCEEDED
             if is_last or not may_ask_another(outcome, repeatable=repeatable):
                 return status_of(outcome)
             tried = (*tried, endpoint)
+
+    async def _ask(self, endpoint: str, forward: Forward, until_s: float | None, *, may_leave: bool) -> bytes | Outcome:
+        if forward.method in WAITING:
+            waiting = self._members[endpoint].waiting
+            assert waiting is not None, endpoint
+            return await waiting.ask(forward.method, forward.body, forward.metadata, until_s)
+        link = self._link_to(endpoint)
+        return await link.ask(forward.method, forward.body, forward.metadata, until_s, may_leave=may_leave)
 
     # -- streams -----------------------------------------------------------------------------------------------------
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from google.protobuf.message import DecodeError
 
 from actcd.client.errors import is_interrupted
+from actcd.client.methods import WAITING
 from actcd.client.outcome import CANCELLED, Outcome, WireError
 from actcd.net.event_loop import drop_tracebacks
 from actcd.net.rpc import Code
@@ -80,7 +81,7 @@ class Link:
             return DEADLINE_EXCEEDED
         finally:
             await self.end(call, is_answered=answer is not None)
-            if answer is None and call.outcome is CANCELLED and method not in REPEATABLE:
+            if answer is None and call.outcome is CANCELLED and method not in REPEATABLE and method not in WAITING:
                 self.channel.drop_cancelled_write()
         if answer is not None:
             return answer

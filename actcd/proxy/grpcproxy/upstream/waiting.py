@@ -1,0 +1,75 @@
+"""A second connection to a member, for Lock and Campaign.  Belongs to UpstreamActor.
+
+An abandoned write resets the first connection while packets are lost.  The member misses that reset, so it would keep
+the waiting calls, and grant a lock to a client that has got an error.  This connection is never reset.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Final
+
+from actcd.client.drivers.aio import now
+from actcd.client.outcome import Outcome, WireError
+from actcd.net.event_loop import drop_tracebacks
+from actcd.proxy.grpcproxy.errors import NO_CONNECTION
+from actcd.proxy.grpcproxy.upstream.connections import CONNECT_TIMEOUT_S
+from actcd.proxy.grpcproxy.upstream.link import Link
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from actcd.client.drivers.aio import Channel
+    from actcd.proxy.grpcproxy.messages import Metadata
+
+IDLE_S_MAX: Final = 30.0
+"""Seconds without a call after which the connection is replaced, because firewalls drop idle ones silently."""
+NOT_SENT: Final = Outcome(NO_CONNECTION.code, NO_CONNECTION.message, refused=True)
+
+
+class WaitingCalls:
+    """Opens its connection at the first call."""
+
+    def __init__(self, connect: Callable[[], Awaitable[Channel]]) -> None:
+        self._connect = connect
+        self._connecting = asyncio.Lock()
+        self._link: Link | None = None
+        self._calls_count = 0
+        self._used_s = 0.0
+        self._is_retired = False
+
+    async def ask(self, method: str, body: bytes, metadata: Metadata, until_s: float | None) -> bytes | Outcome:
+        """Return the member's response, or how the call has ended without one."""
+        timeout_s = CONNECT_TIMEOUT_S if until_s is None else min(until_s - now(), CONNECT_TIMEOUT_S)
+        try:
+            async with asyncio.timeout(timeout_s), self._connecting:
+                link = await self._connected()
+        except (WireError, OSError, ValueError) as error:
+            drop_tracebacks(error)
+            return NOT_SENT
+        self._calls_count += 1
+        try:
+            return await link.ask(method, body, metadata, until_s)
+        finally:
+            self._calls_count -= 1
+            self._used_s = now()
+            self._close_if_done()
+
+    def retire(self) -> None:
+        """Close the connection after its last call.  There is no time limit, because a candidate may wait for days."""
+        self._is_retired = True
+        self._close_if_done()
+
+    def _close_if_done(self) -> None:
+        if self._is_retired and self._link is not None and not self._calls_count:
+            self._link.channel.retire()
+
+    async def _connected(self) -> Link:
+        if (link := self._link) is not None:
+            if link.channel.is_usable and (self._calls_count or now() - self._used_s < IDLE_S_MAX):
+                return link
+            link.channel.retire()
+        channel = await self._connect()
+        channel.forbid_reset()
+        self._link = Link(channel)
+        return self._link
