@@ -34,6 +34,8 @@ IS_SUPPORTED = hasattr(pytest, "StashKey") and "wrapper" in signature(pytest.hoo
 if IS_SUPPORTED:
     WATCHED = pytest.StashKey[list["Watched"]]()
     """The nodes of a test, for its report."""
+    GUARDED = pytest.StashKey["Sequence[str]"]()
+    """The names of the running test's fixtures; empty unless one of them is ours."""
 
 
 def _wrapper(hook: Callable[..., object]) -> Callable[..., object] | None:
@@ -56,10 +58,31 @@ def pytest_configure(config: pytest.Config) -> None:
 @_wrapper
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
     """Guard other clusters during the whole test, because its clean-up fixtures may run before and after ours."""
+    names = getattr(item, "fixturenames", ())
+    is_guarded = "_etcd_nodes" in names  # a suite's own fixtures may have our public names
+    item.config.stash[GUARDED] = names if is_guarded else ()
     with pytest.MonkeyPatch.context() as patch:
-        if "_etcd_nodes" in getattr(item, "fixturenames", ()):  # a suite's own fixtures may have our public names
+        if is_guarded:
             patch.setattr("actcd.client.fixture_guard.ports", frozenset([item.config.getoption("--etcd-port")]))
         return (yield)
+
+
+@_wrapper
+def pytest_fixture_setup(request: pytest.FixtureRequest) -> Generator[None, object, object]:
+    """Lift the guard for the clean-up of other tests' fixtures, which pytest runs in the last test of their scope."""
+    stash, patch = request.config.stash, pytest.MonkeyPatch()
+    if request.scope == "function" or stash.get(GUARDED, ()):
+        return (yield)
+
+    def lift() -> None:
+        if (names := stash.get(GUARDED, ())) and request.fixturename not in names:
+            patch.setattr("actcd.client.fixture_guard.ports", frozenset())
+
+    request.addfinalizer(patch.undo)  # finalizers run in reverse order, so these two enclose the fixture's own
+    try:
+        return (yield)
+    finally:
+        request.addfinalizer(lift)
 
 
 @_wrapper

@@ -46,6 +46,34 @@ def test_without_it(etcd_cluster):
     early.put("without", "")
 """
 
+MIXED = """
+import pytest
+from actcd.client import Client, PermissionDenied
+
+early = Client(timeout=40)
+
+@pytest.fixture(scope="session")
+def of_both():
+    yield
+    pytest.raises(PermissionDenied, early.delete, prefix="")
+
+@pytest.fixture(scope="module")
+def of_a_unit_test():
+    yield
+    pytest.raises(PermissionDenied, early.delete, prefix="")
+
+@pytest.fixture(scope="module")
+def staging():
+    yield early
+    early.delete("staged")
+
+def test_integration(of_both, staging):
+    staging.put("staged", "")
+
+def test_unit(of_a_unit_test, etcd): pass
+def test_last_unit(of_both, etcd): pass
+"""
+
 
 def run_pytest(folder, source, **variables):
     (folder / "test_it.py").write_text(source)
@@ -59,6 +87,12 @@ def test_a_client_from_before_the_fixture_does_not_write_to_the_cluster_of_the_s
     with Node(data={"real": "kept"}) as real:
         assert "2 passed in" in run_pytest(tmp_path, EARLY_CLIENTS, ETCDCTL_ENDPOINTS=real.url)
         assert real.dump() == {"real": "kept", "explicit": "", "without": ""}
+
+
+def test_only_the_fixtures_of_other_tests_may_clean_up_in_the_cluster_of_the_shell(tmp_path):
+    with Node(data={"real": "kept"}) as real:
+        assert "3 passed in" in run_pytest(tmp_path, MIXED, ETCDCTL_ENDPOINTS=real.url)
+        assert real.dump() == {"real": "kept"}
 
 
 @pytest.mark.extended
