@@ -76,6 +76,8 @@ class SharedClock(Clock):
         self._between = between
         self._lock = Lock()
         self._ahead_s = 0.0
+        self._rewound_s = 0.0
+        """The part of `_ahead_s` that the wall clock no longer shows."""
         self._stopped_at_s = inf
         """The machine's time at which `advance` began."""
 
@@ -87,7 +89,12 @@ class SharedClock(Clock):
     @override
     def wall_s(self) -> float:
         with self._lock:
-            return time.time() - max(time.monotonic() - self._stopped_at_s, 0.0) + self._ahead_s
+            return time.time() - max(time.monotonic() - self._stopped_at_s, 0.0) + (self._ahead_s - self._rewound_s)
+
+    def rewind(self) -> None:
+        """Set the wall clock to the machine's time.  The monotonic clock cannot go back."""
+        with self._lock:
+            self._rewound_s = self._ahead_s
 
     def advance(self, duration_s: float, *, keep_leases: bool) -> None:
         """Let *duration_s* pass, and enough time for the nodes to process expirations."""

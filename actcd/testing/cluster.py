@@ -206,6 +206,7 @@ class Cluster(ManagedServer):
     def wipe(self) -> None:
         """Undo all faults, and remove all keys, leases and history.  Revisions continue from the current one."""
         self._recording.close()
+        self.nodes[0].clock.rewind()
         self.heal()
         self.leader.clear()
 

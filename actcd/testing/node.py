@@ -308,6 +308,7 @@ class Node(embed.Node):
         Revisions continue from the current one.  A node with extensions is renewed instead, so that they start anew.
         """
         self._recording.close()
+        self.clock.rewind()
         if self._settings.get("extensions"):
             self._lift_faults()
             self.renew()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from contextlib import closing
 from typing import TYPE_CHECKING
 
@@ -9,6 +10,7 @@ import pytest
 
 from actcd.cli.client.errors import CallError
 from actcd.client import Client
+from actcd.extension import ExtensionActor
 from actcd.proto import rpc_pb2
 from actcd.testing import Cluster, Node, ProcessNode, UnsupportedError
 from tests.e2e.client import connect
@@ -111,3 +113,21 @@ def test_time_cannot_go_back_or_advance_in_other_processes(node: Node) -> None:
         node.advance(-1)
     with closing(ProcessNode(["etcd"])) as other, pytest.raises(UnsupportedError, match="skipped time"):
         other.advance(60)
+
+
+class Times(ExtensionActor):
+    def read(self):
+        return self.node.clock.wall_s(), self.node.clock.monotonic_s()
+
+
+@pytest.mark.parametrize("is_cluster", [False, True])
+def test_a_wipe_sets_only_the_wall_clock_back(is_cluster):
+    extensions = [{"actor": Times}]
+    with Cluster(1, extensions=extensions) if is_cluster else Node(extensions=extensions) as server:
+        times = (server.nodes[0] if is_cluster else server).extension("Times")
+        server.advance("10m")
+        wall_s, monotonic_s = times.proxy().read().get()
+        assert wall_s > time.time()
+        server.wipe()
+        assert time.time() <= times.proxy().read().get()[0] <= time.time()
+        assert times.proxy().read().get()[1] >= monotonic_s
