@@ -12,16 +12,13 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import sys
-import tempfile
 import threading
 from abc import ABC, abstractmethod
 from concurrent.futures import Future
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
-from secrets import token_hex
 from typing import TYPE_CHECKING, Any, Self
 
 from actcd.actors.extensions.directory import Directory
@@ -35,6 +32,7 @@ from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.rlimit import raise_limit_to
 from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE
 from actcd.daemon.server import REFUSALS, StartError, launch
+from actcd.daemon.temporary_folder import TemporaryFolder
 from actcd.daemon.wiring.extension_loader import find_extensions
 from actcd.net.ports import check_port, reserve_port
 
@@ -154,9 +152,10 @@ class Node(ManagedServer):
         self.port, self.peer_port = port or self._reserve_port(), self._reserve_port()
         """Ports for clients, and for other members."""
         self.name = name
-        self._temporary = data_dir is None
+        self._temporary: TemporaryFolder | None = None
         if data_dir is None:  # the start creates it: Ctrl+C may come before the caller can close the node
-            data_dir = Path(tempfile.gettempdir(), f"actcd-{token_hex(8)}")
+            self._temporary = TemporaryFolder()
+            data_dir = self._temporary.path
         self.data_dir = Path(data_dir)
         self._settings = {**(settings or {}), **({"extensions": list(extensions)} if extensions else {})}
         self.peer_url = f"http://127.0.0.1:{self.peer_port}"
@@ -233,6 +232,7 @@ class Node(ManagedServer):
         """Start it without waiting until it serves, because one of several members may need the others for that."""
         assert self._thread is None, "it runs already"
         config = self.config()
+        self._reserve_data_dir()
         logger = self._make_logger(config.logging)
         self._host = host = ThreadActorSystem(logger, _leave, self.clock)
         for event in (self._stop_wanted, self._ready, self._over):
@@ -299,12 +299,16 @@ class Node(ManagedServer):
         finally:
             self._finish()  # Ctrl+C may have interrupted the wait in stop()
             self._reservations.close()
-            if self._temporary:
-                shutil.rmtree(self.data_dir, ignore_errors=True)
+            if self._temporary is not None:
+                self._temporary.remove()
 
     def joins(self, initial_cluster: str) -> None:
         """Use *initial_cluster*, in the format of that setting."""
         self._initial_cluster = initial_cluster
+
+    def _reserve_data_dir(self) -> None:
+        if self._temporary is not None:
+            self._temporary.reserve()
 
     def _reserve_port(self) -> int:
         return int(self._reservations.enter_context(reserve_port()).getsockname()[1])

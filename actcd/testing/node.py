@@ -157,6 +157,7 @@ class Node(embed.Node):
 
     def restore(self) -> None:
         """Create its data from the initial snapshot, unless it has data already."""
+        self._reserve_data_dir()
         if self._snapshot is not None and not (self.data_dir / "member").exists():
             restore_into(self.config(), self._snapshot)
 

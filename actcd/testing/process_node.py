@@ -14,17 +14,18 @@ import subprocess
 import sys
 import time
 from pathlib import Path
-from tempfile import mkstemp
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 from actcd.cli.client.errors import CallError
 from actcd.daemon.embed import READY_TIMEOUT_S, STOP_TIMEOUT_S, StartError
+from actcd.daemon.temporary_folder import TemporaryFolder
 from actcd.override import override
 from actcd.testing.extensions import STATE
 from actcd.testing.fault import Fault, UnsupportedError
 from actcd.testing.log_tail import LogFile
 from actcd.testing.node import Node
+from actcd.testing.watchdog import Watchdog
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -48,9 +49,11 @@ class ProcessNode(Node):
         super().__init__(data_dir, **options)
         self._program = program
         self._process: subprocess.Popen[bytes] | None = None
-        descriptor, path = mkstemp(prefix="actcd-", suffix=".log")
-        os.close(descriptor)
-        self.log = self._log = LogFile(Path(path))
+        self._watchdog: Watchdog | None = None
+        self._files = TemporaryFolder()
+        """Its log and its configuration file."""
+        self.log = self._log = LogFile(self._files.path / "node.log")
+        self._create_log()
 
     @property
     def is_running(self) -> bool:
@@ -60,6 +63,8 @@ class ProcessNode(Node):
     def launch(self) -> None:
         """Start the process without waiting until it serves."""
         self.restore()
+        self._create_log()
+        self._watchdog = self._watchdog or Watchdog()
         environment = {name: value for name, value in os.environ.items() if not name.startswith(ETCDS_OWN)}
         if self._settings.get("extensions"):  # their modules may be beside the tests
             environment["PYTHONPATH"] = os.pathsep.join(filter(None, [environment.get("PYTHONPATH"), *sys.path]))
@@ -72,6 +77,7 @@ class ProcessNode(Node):
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
+                process_group=self._watchdog.process_group,
             )
 
     def wait_until_ready(self, timeout_s: float = READY_TIMEOUT_S) -> None:
@@ -98,9 +104,13 @@ class ProcessNode(Node):
 
     def close(self) -> None:
         """Kill it, release its ports, and remove its log and the data of a temporary node."""
-        super().close()
-        self._log.path.unlink(missing_ok=True)
-        self._log.path.with_suffix(".json").unlink(missing_ok=True)
+        try:
+            super().close()
+        finally:
+            watchdog, self._watchdog = self._watchdog, None
+            if watchdog is not None:
+                watchdog.close()
+            self._files.remove()
 
     def pause(self) -> Fault:
         """Suspend the process with SIGSTOP."""
@@ -114,6 +124,11 @@ class ProcessNode(Node):
     def extension(self, name: str) -> NoReturn:
         """Raise UnsupportedError: the extension is in another process."""
         self._inside("references to extensions")
+
+    def _create_log(self) -> None:
+        self._files.reserve()
+        self._files.path.mkdir(0o700, exist_ok=True)
+        self._log.path.touch()
 
     def _extension_states(self) -> list[str]:
         trust = HTTPSHandler(context=ssl.create_default_context(cafile=self.cacert))

@@ -116,6 +116,6 @@ def test_a_program_with_a_running_node_ends_and_keeps_its_writes(ending, tmp_pat
 
 @pytest.mark.extended
 def test_a_program_with_a_running_cluster_ends_and_removes_its_temporary_data(tmp_path, monkeypatch):
-    code = "write(Cluster().start().nodes[0]); assert len(os.listdir()) == 3"
+    code = "write(Cluster().start().nodes[0]); assert sum(map(os.path.isdir, os.listdir())) == 3"
     assert run(code, tmp_path, monkeypatch) == (0, ENDED_WITH_PROGRAM)
     assert not list(tmp_path.iterdir())

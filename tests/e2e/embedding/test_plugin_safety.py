@@ -1,12 +1,15 @@
-"""The pytest plugin harms neither a real cluster, nor the runs of an old pytest."""
+"""The pytest plugin harms neither a real cluster nor the runs of an old pytest, and a killed run leaves nothing."""
 
+import errno
 import os
+import socket
 import subprocess
 import sys
 
 import pytest
 
 from actcd.testing import Node
+from tests.e2e.harness import wait_for
 from tests.e2e.installation.installer import uv
 
 pytestmark = pytest.mark.e2e
@@ -74,6 +77,16 @@ def test_unit(of_a_unit_test, etcd): pass
 def test_last_unit(of_both, etcd): pass
 """
 
+KILLED = """
+import os, pathlib, signal
+
+def test_killed(etcd, etcd_node):
+    pathlib.Path("ports").write_text(f"{etcd.port} {etcd_node.port}")
+    etcd_node.pause()
+    os.kill(os.getpid(), getattr(signal, os.environ["SIGNAL"]))
+    signal.pause()
+"""
+
 
 def run_pytest(folder, source, **variables):
     (folder / "test_it.py").write_text(source)
@@ -93,6 +106,35 @@ def test_only_the_fixtures_of_other_tests_may_clean_up_in_the_cluster_of_the_she
     with Node(data={"real": "kept"}) as real:
         assert "3 passed in" in run_pytest(tmp_path, MIXED, ETCDCTL_ENDPOINTS=real.url)
         assert real.dump() == {"real": "kept"}
+
+
+def is_refused(port):
+    with socket.socket() as probe:
+        probe.settimeout(1)
+        return probe.connect_ex(("127.0.0.1", int(port))) == errno.ECONNREFUSED
+
+
+@pytest.mark.parametrize(
+    ("flag", "signal"),
+    [
+        ("--etcd-process", "SIGTERM"),
+        pytest.param("--etcd-process", "SIGKILL", marks=pytest.mark.extended),
+        pytest.param("", "SIGTERM", marks=pytest.mark.extended),
+    ],
+)
+def test_a_killed_run_leaves_no_server_and_the_next_one_removes_only_its_files(flag, signal, tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    (tmp_path / f"actcd-{'0' * 16}").mkdir()  # of an earlier release, which has no lock
+    (tmp_path / f"actcd-{'1' * 16}.lock").write_text("another host\n")
+    with Node():
+        kept = set(tmp_path.glob("actcd-*"))
+        assert len(kept) == 4
+        run_pytest(tmp_path, KILLED, PYTEST_ADDOPTS=flag, SIGNAL=signal)
+        wait_for(lambda: all(map(is_refused, (tmp_path / "ports").read_text().split())), 40, "the servers end")
+        assert set(tmp_path.glob("actcd-*")) > kept
+        assert "1 passed" in run_pytest(tmp_path, "def test_next(etcd): pass", PYTEST_ADDOPTS=flag)
+        assert set(tmp_path.glob("actcd-*")) == kept
 
 
 @pytest.mark.extended

@@ -1,0 +1,67 @@
+"""Temporary folders of embedded nodes, which do not pile up if their program is killed.
+
+    actcd-RANDOM        the folder
+    actcd-RANDOM.lock   locked by its program; contains the host's name, because network shares may hide locks
+
+Unlike with `Unfinished`, the path is known before any file exists, and a folder without a lock file is never removed.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shutil
+import socket
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+from secrets import token_hex
+from typing import Final
+
+_LOCKS: Final = f"actcd-{'[0-9a-f]' * 16}.lock"
+
+
+class TemporaryFolder:
+    """The name of a folder, which the caller creates after reserve()."""
+
+    def __init__(self) -> None:
+        self.path: Final = Path(tempfile.gettempdir(), f"actcd-{token_hex(8)}")
+        self._descriptor: int | None = None
+
+    def reserve(self) -> None:
+        """Lock the name, and remove the folders of programs that have ended.  Without locks, such folders stay."""
+        if self._descriptor is not None:
+            return
+        with suppress(OSError):
+            for lock in self.path.parent.glob(_LOCKS):
+                _remove_if_abandoned(lock)
+            self._descriptor = os.open(self.path.with_suffix(".lock"), os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
+            fcntl.flock(self._descriptor, fcntl.LOCK_EX)
+            os.write(self._descriptor, _host())  # last, so that it never looks abandoned
+
+    def remove(self) -> None:
+        """Remove the folder and its lock.  The name can be reserved again."""
+        _remove(self.path)
+        descriptor, self._descriptor = self._descriptor, None
+        if descriptor is not None:
+            os.close(descriptor)
+
+
+def _host() -> bytes:
+    return os.fsencode(f"{socket.gethostname()}\n")
+
+
+def _remove_if_abandoned(lock: Path) -> None:
+    with suppress(OSError):
+        if lock.lstat().st_uid == os.geteuid():
+            with lock.open("r+b") as file:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                if file.read() == _host():
+                    _remove(lock.with_suffix(""))
+
+
+def _remove(folder: Path) -> None:
+    shutil.rmtree(folder, ignore_errors=True)
+    with suppress(OSError):
+        if not folder.exists():  # else the next program tries again
+            folder.with_suffix(".lock").unlink()
