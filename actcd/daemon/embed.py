@@ -26,7 +26,7 @@ from actcd.config.errors import ConfigError, Fault
 from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.load import load_file
 from actcd.daemon.at_exit import AtExit
-from actcd.daemon.embedded_settings import actor_classes, plain_settings
+from actcd.daemon.embedded_settings import actor_classes, plain_settings, with_absolute_paths
 from actcd.daemon.logging.logger import make_logger
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.rlimit import raise_limit_to
@@ -156,8 +156,8 @@ class Node(ManagedServer):
         if data_dir is None:  # the start creates it: Ctrl+C may come before the caller can close the node
             self._temporary = TemporaryFolder()
             data_dir = self._temporary.path
-        self.data_dir = Path(data_dir)
-        self._settings = {**(settings or {}), **({"extensions": list(extensions)} if extensions else {})}
+        self.data_dir = Path(data_dir).absolute()
+        self._settings = with_absolute_paths(settings or {}) | ({"extensions": list(extensions)} if extensions else {})
         self.peer_url = f"http://127.0.0.1:{self.peer_port}"
         """URL for other members: that of the node, or of a proxy in front of it."""
         self._initial_cluster = ""

@@ -7,9 +7,11 @@ import json
 import os
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
+from pathlib import Path
 from typing import Any
 
 from actcd.config.errors import ConfigError, Fault
+from actcd.config.validation import NOT_FILES
 
 
 def plain_settings(settings: Mapping[str, object]) -> dict[str, object]:
@@ -21,6 +23,23 @@ def plain_settings(settings: Mapping[str, object]) -> dict[str, object]:
         except (TypeError, ValueError) as error:
             raise ConfigError((Fault(key, None, f"{key}: {error}"),)) from None
     return plain
+
+
+def with_absolute_paths(settings: Mapping[str, object]) -> dict[str, object]:
+    """Return *settings* with absolute paths, because the program may change its directory while its node runs."""
+    return {key: _anchored(str(key), value) for key, value in settings.items()}
+
+
+def _anchored(key: str, value: object) -> object:
+    if key.endswith("-transport-security") and isinstance(value, Mapping):
+        return with_absolute_paths(value)
+    if key == "log-outputs" and isinstance(value, list | tuple):
+        return [each if str(each) in NOT_FILES else _absolute(each) for each in value]
+    return _absolute(value) if key.endswith(("-dir", "-file")) else value
+
+
+def _absolute(value: object) -> object:
+    return Path(os.fsdecode(value)).absolute() if value and isinstance(value, str | os.PathLike) else value
 
 
 def actor_classes(entries: Any) -> list[type | None]:

@@ -115,7 +115,7 @@ class Node(embed.Node):
         self.user = auth if isinstance(auth, str) else ROOT if auth else ""
         """The user with all permissions, as ``NAME:PASSWORD``; empty without authentication."""
         self.log: LogTail | LogFile = LogTail()
-        self._snapshot = None if snapshot is None else Path(snapshot)
+        self._snapshot = None if snapshot is None else Path(snapshot).absolute()
         self._faults = self._interception = Interception()
         self._recording = ExitStack()
         self.clock = SharedClock([self])

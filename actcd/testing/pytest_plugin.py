@@ -196,7 +196,7 @@ def _make_node(request: pytest.FixtureRequest) -> Callable[..., Node]:
     if not IS_SUPPORTED:
         raise pytest.UsageError("the etcd fixtures need a newer pytest: pip install 'pytest>=8'")
     if binary := request.config.getoption("--etcd-binary"):
-        program = [str(binary)]
+        program = [str(request.config.invocation_params.dir / binary) if os.sep in str(binary) else str(binary)]
     elif request.config.getoption("--etcd-process"):
         program = [sys.executable, "-m", "actcd"]
     else:

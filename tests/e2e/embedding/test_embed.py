@@ -20,7 +20,7 @@ from unittest.mock import DEFAULT, Mock, create_autospec, patch
 
 import pytest
 
-from actcd import testing
+from actcd import Client, testing
 from actcd.actors.corruption.actor import CorruptionError
 from actcd.actors.extensions.api import ExtensionActor
 from actcd.actors.messages.extension import PageRequest, RpcRequest
@@ -32,6 +32,7 @@ from actcd.proto import rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.harness import actcd, wait_for
 from tests.support.linux import needs_linux
+from tests.support.pki import Authority
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -309,3 +310,20 @@ def test_an_embedded_node_has_extensions(kind: type[Node]) -> None:
     with kind(name="n1", extensions=[{"actor": f"{Greeter.__module__}:{Greeter.__name__}"}]) as node:
         wait_for(lambda: b'"running"' in page(node, "/debug/vars"), 10.0, "the extension runs")
         assert page(node, "/greet") == b"hello from n1"
+
+
+def test_relative_paths_outlast_a_change_of_directory(tmp_path, monkeypatch):
+    issued, elsewhere = Authority(tmp_path).issue("member"), tmp_path / "elsewhere"
+    files = {"cert-file": os.path.relpath(issued.pem, tmp_path), "key-file": os.path.relpath(issued.key, tmp_path)}
+    settings = {"wal-dir": Path("wal"), "client-transport-security": files}
+    elsewhere.mkdir()
+    monkeypatch.chdir(tmp_path)
+    with Node("data", settings=settings) as node, Client(node.endpoint, timeout=CALL_TIMEOUT_S) as client:
+        monkeypatch.chdir(elsewhere)
+        client.put("key", bytes(1_000_000))
+        node.stop()
+        node.start()
+        assert client.get("key").value == bytes(1_000_000)
+    assert not list(elsewhere.iterdir())
+    with closing(Node(settings={"log-outputs": ["log", "stderr"]})) as node:
+        assert node.config().logging.log_outputs == (str(elsewhere / "log"), "stderr")
