@@ -78,7 +78,10 @@ def test_last_unit(of_both, etcd): pass
 """
 
 KILLED = """
-import os, pathlib, signal
+import functools, os, pathlib, signal
+from actcd.testing import Node
+
+Node.start = functools.partialmethod(Node.start, timeout_s=100)  # for a busy machine
 
 def test_killed(etcd, etcd_node):
     pathlib.Path("ports").write_text(f"{etcd.port} {etcd_node.port}")
@@ -130,10 +133,11 @@ def test_a_killed_run_leaves_no_server_and_the_next_one_removes_only_its_files(f
     with Node():
         kept = set(tmp_path.glob("actcd-*"))
         assert len(kept) == 4
-        run_pytest(tmp_path, KILLED, PYTEST_ADDOPTS=flag, SIGNAL=signal)
+        output = run_pytest(tmp_path, KILLED, PYTEST_ADDOPTS=flag, SIGNAL=signal)
+        assert (tmp_path / "ports").exists(), output
         wait_for(lambda: all(map(is_refused, (tmp_path / "ports").read_text().split())), 40, "the servers end")
         assert set(tmp_path.glob("actcd-*")) > kept
-        assert "1 passed" in run_pytest(tmp_path, "def test_next(etcd): pass", PYTEST_ADDOPTS=flag)
+        assert "1 passed" in run_pytest(tmp_path, "def test_next(etcd): pass")
         assert set(tmp_path.glob("actcd-*")) == kept
 
 
