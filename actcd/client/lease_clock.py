@@ -66,8 +66,6 @@ class Renewal:
         self.ttl_s = ttl_s
         self.clock = clock
         self.on_lost = on_lost
-        self.holder: object = None
-        """The thread or task that holds a lock or leads by this lease, until it knows of the lease's end."""
 
 
 class Unanswered:

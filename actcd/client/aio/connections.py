@@ -13,7 +13,7 @@ from actcd.client.aio.renewer import REVOKE_TIMEOUT_S, Renewer
 from actcd.client.aio.watch import AsyncWatch
 from actcd.client.aio.watch_streams import WatchStreams
 from actcd.client.aio.workers import Workers
-from actcd.client.drivers.aio import Shield, current, interrupts_client, now
+from actcd.client.drivers.aio import Shield, interrupts_client, now
 from actcd.client.durations import wait_limit_s
 from actcd.client.errors import Closed, EtcdError
 from actcd.client.methods import RANGE, REPEATABLE_TXN, TXN
@@ -153,13 +153,12 @@ class Connections(NamedTuple):
     async def close(self) -> None:
         """Revoke the leases, and end watches, connections and background tasks."""
         self.calls.shield.check_loop()
-        closer = current()
-        await Shield().start(lambda: self._close(closer), must_finish=True).result()
+        await Shield().start(self._close, must_finish=True).result()
         await self.workers.join()
 
-    async def _close(self, closer: object) -> None:
+    async def _close(self) -> None:
         try:
-            await self.renewer.close(closer)
+            await self.renewer.close()
             if not interrupts_client():
                 await self.calls.shield.settle(REVOKE_TIMEOUT_S)
         finally:

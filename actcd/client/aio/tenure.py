@@ -182,8 +182,6 @@ class AsyncTenure:
                         lambda: min(connections.deadline_s, now() + lease.remaining),
                     )
                 lease.check()
-                if place.served_revision:
-                    lease._set_holder(task)  # noqa: SLF001 - not for programs
             if place.served_revision and place in self._places:  # another task may have ended it meanwhile
                 place.revision = revision
                 return place

@@ -14,7 +14,7 @@ from actcd.client.blocking.renewer import REVOKE_TIMEOUT_S, Renewer
 from actcd.client.blocking.watch import Watch
 from actcd.client.blocking.watch_streams import WatchStreams
 from actcd.client.blocking.workers import Workers
-from actcd.client.drivers.blocking import Shield, current, interrupts_client, now
+from actcd.client.drivers.blocking import Shield, interrupts_client, now
 from actcd.client.durations import wait_limit_s
 from actcd.client.errors import Closed, EtcdError
 from actcd.client.methods import RANGE, REPEATABLE_TXN, TXN
@@ -152,13 +152,12 @@ class Connections(NamedTuple):
     def close(self) -> None:
         """Revoke the leases, and end watches, connections and background threads."""
         self.calls.shield.check_loop()
-        closer = current()
-        Shield().start(lambda: self._close(closer), must_finish=True).result()
+        Shield().start(self._close, must_finish=True).result()
         self.workers.join()
 
-    def _close(self, closer: object) -> None:
+    def _close(self) -> None:
         try:
-            self.renewer.close(closer)
+            self.renewer.close()
             if not interrupts_client():
                 self.calls.shield.settle(REVOKE_TIMEOUT_S)
         finally:

@@ -114,11 +114,6 @@ class Lease(Startable):
         self._renewal = Renewal(self.id, self.ttl, self.clock, self._on_lost)
         connections.renewer.add(self._renewal)
 
-    def _set_holder(self, holder: object) -> None:
-        """Make the client's close() call on_lost, unless the thread *holder* is its caller."""
-        assert self._renewal is not None, "it is not granted"
-        self._renewal.holder = holder
-
     def close(self) -> None:
         """Revoke the lease, which deletes its keys.  If no member answers before its end, it expires."""
         self._reminder.dismiss()

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from actcd.client.blocking.callbacks import notify
 from actcd.client.blocking.caller import Caller
 from actcd.client.blocking.retries import Retries
-from actcd.client.drivers.blocking import Background, Cancelled, Job, Lock, Signal, current, interrupts_client, now
+from actcd.client.drivers.blocking import Background, Cancelled, Job, Lock, Signal, interrupts_client, now
 from actcd.client.errors import Closed, EtcdError, LeaseNotFound, is_transient
 from actcd.client.forks import note_fork
 from actcd.client.lease_clock import Unanswered
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 REVOKE_TIMEOUT_S: Final = 3.0
 """Seconds that the program waits for a revocation.  After that, it is retried in the background."""
 STOP_TIMEOUT_S: Final = 3.0
-"""Seconds that close() waits for the jobs of elections to stop, and then for the holders' on_lost."""
+"""Seconds that close() waits for the jobs of elections to stop, before it revokes their leases."""
 ATTEMPT_SHARE: Final = 1 / 3
 """The share of a lease's remaining time for which a connection may be silent, before a further one is opened."""
 SILENT_S_MAX: Final = 5.0
@@ -99,8 +99,8 @@ class Renewer:
                 self._close_callers()  # those of a former event loop
                 self._add_caller()
 
-    def remove(self, lease: Renewal, *, alerts_holder: bool = False) -> None:
-        """Stop renewing *lease*, which then counts as lost.  Call on_lost if it was lost before, or for its holder."""
+    def remove(self, lease: Renewal) -> None:
+        """Stop renewing *lease*, which then counts as lost.  Report it only if it was lost before."""
         was_lost = lease.clock.is_over(now())
         try:
             self._leases.remove(lease)
@@ -109,27 +109,11 @@ class Renewer:
         finally:
             lease.clock.end(now())
         on_lost, lease.on_lost = lease.on_lost, None
+        self._changed.set()
         if was_lost:
             report(f"lease {lease.id:x} is lost", is_failure=True)
-        if on_lost is not None and alerts_holder and lease.holder is not None:
-            # Not a worker, for which close() would wait without a limit: its caller may block the callback.
-            with suppress(RuntimeError):  # Python 3.12 starts no threads for atexit's functions
-                Background(lambda: self._alert(lease, on_lost), "etcd on_lost")
-                return
-        self._forget_holder(lease)
-        if on_lost is not None and was_lost:  # in a thread of its own: a slow callback must not delay other ones
-            self._workers.start(lambda: notify(on_lost), "etcd on_lost")
-
-    def _alert(self, lease: Renewal, on_lost: Callable[[], object]) -> None:
-        lease.holder = current()  # a close() within the callback must not wait for it
-        try:
-            notify(on_lost)
-        finally:
-            self._forget_holder(lease)
-
-    def _forget_holder(self, lease: Renewal) -> None:
-        lease.holder = None
-        self._changed.set()
+            if on_lost is not None:  # in a thread of its own: a slow callback must not delay those of other leases
+                self._workers.start(lambda: notify(on_lost), "etcd on_lost")
 
     def add_job(self, job: Job[Any]) -> None:
         """Make close() stop *job* before it revokes the leases, so that the next leader's job does not overlap."""
@@ -142,7 +126,6 @@ class Renewer:
 
     def revoke(self, lease: Renewal) -> None:
         """Revoke *lease*.  If that takes long, continue in the background: others may wait for it, as for a lock."""
-        self._forget_holder(lease)
         self._revoking.add(lease)  # first, so that close() finds it in one of the two sets
         self.remove(lease)
         self._calls.shield.start(lambda: self._revoke_now_or_later(lease), must_finish=True).result()
@@ -173,8 +156,8 @@ class Renewer:
         if not self.is_closed:
             self._workers.start(revoke, "etcd ended lease")
 
-    def close(self, closer: object = None) -> None:
-        """Revoke all leases; those that cannot be revoked in time expire.  *closer* is the program's calling thread.
+    def close(self) -> None:
+        """Revoke all leases; those that cannot be revoked in time expire.
 
         A call repeats the unfinished steps of an overlapping one.  It cannot wait for that one, which it may have
         interrupted as a signal handler.
@@ -183,7 +166,7 @@ class Renewer:
             self.is_closed = True
             self._changed.set()
             self._stop_jobs()
-            self._end_leases(closer)
+            self._end_leases()
             deadline_s = now() + REVOKE_TIMEOUT_S
             for lease in self._revoking.copy():
                 if lease in self._revoking and now() < deadline_s:
@@ -193,27 +176,20 @@ class Renewer:
         finally:
             self._close_callers()
 
+    def _end_leases(self) -> None:
+        """Count all leases as lost, so that their holders can see it before the first one is revoked."""
+        self._revoking.update(self._leases.copy())
+        for lease in self._revoking.copy():
+            self.remove(lease)
+
     def _stop_jobs(self) -> None:
+        """Stop the jobs, and wait for their end, unless close() is called within one, as by a signal handler."""
         for job in self._jobs.copy():
             job.stop()
-        self._wait_until(lambda: not self._jobs)
-
-    def _end_leases(self, closer: object) -> None:
-        """Count all leases as lost, and wait for on_lost of their holders.  For *closer*, this is a release."""
-        self._revoking.update(self._leases.copy())
-        leases = self._revoking.copy()
-        for lease in leases:
-            if lease.holder is closer:
-                self._forget_holder(lease)
-            self.remove(lease, alerts_holder=True)
-        self._wait_until(lambda: all(lease.holder is None for lease in leases))
-
-    def _wait_until(self, is_done: Callable[[], bool]) -> None:
-        """Wait at most STOP_TIMEOUT_S, and not at all within another call of the client, as in a signal handler."""
         deadline_s = now() + STOP_TIMEOUT_S
         while True:
             seen_count = self._changed.count
-            if is_done() or now() >= deadline_s or interrupts_client():
+            if not self._jobs or now() >= deadline_s or interrupts_client():
                 return
             self._changed.wait(seen_count, deadline_s - now())
 

@@ -183,8 +183,6 @@ class Tenure:
                         lambda: min(connections.deadline_s, now() + lease.remaining),
                     )
                 lease.check()
-                if place.served_revision:
-                    lease._set_holder(thread)  # noqa: SLF001 - not for programs
             if place.served_revision and place in self._places:  # another thread may have ended it meanwhile
                 place.revision = revision
                 return place

@@ -8,7 +8,6 @@ import pytest
 
 from actcd.client import Client, Closed
 from tests.e2e.harness import wait_for
-from tests.e2e.python_client.forms import in_one_task
 from tests.e2e.python_client.waiting import TTL_S, WAIT_S, watcher_count
 
 pytestmark = pytest.mark.e2e
@@ -32,10 +31,6 @@ def other(member):
 def on_another_thread(function):
     with ThreadPoolExecutor() as pool:
         return pool.submit(function).result()
-
-
-def wait_for_callbacks():
-    wait_for(lambda: all(each.name != "etcd on_lost" for each in threading.enumerate()), WAIT_S, "on_lost returns")
 
 
 def test_the_waiters_of_every_recipe_get_closed(client, other):
@@ -64,44 +59,18 @@ def test_the_waiters_of_every_recipe_get_closed(client, other):
     assert [item.key for item in other.range(prefix="") if item.lease] == []
 
 
-def test_a_holder_is_notified_while_its_key_still_exists(client, other):
-    seen = []
-    lock = client.lock("lock", ttl=TTL_S, on_lost=lambda: seen.append((lock.lost, other.count(prefix="lock/"))))
-    with lock:
-        on_another_thread(client.close)
-        assert (seen, other.count(prefix="lock/")) == ([(True, 1)], 0)
-    wait_for_callbacks()
+def test_all_locks_are_lost_before_the_first_is_revoked_and_no_callback_runs(make_client, other):
+    @contextmanager
+    def trace(call):
+        if call.method.endswith("LeaseRevoke"):
+            seen.append([lock.lost for lock in locks])
+        yield
 
-
-def test_a_holder_that_closes_its_client_is_not_notified(client, other):
-    lost = threading.Event()
-    with in_one_task(client) as same:
-        same.election("election", ttl=TTL_S, on_lost=lost.set).campaign()
-    assert (lost.is_set(), other.count(prefix="")) == (False, 0)
-
-
-def test_callbacks_may_close_the_client_again(client, other):
-    closed = []
-
-    async def close_awaiting():
-        closed.append(await client._wrapped.close())
-
-    on_lost = (lambda: closed.append(client.close())) if isinstance(client, Client) else close_awaiting
-    for name in "ab":
-        client.lock(name, ttl=TTL_S, on_lost=on_lost).acquire()
+    seen, client = [], make_client(other.endpoints, timeout=WAIT_S, trace=trace)
+    locks = [client.lock(name, ttl=TTL_S, on_lost=lambda: seen.append("on_lost")) for name in "ab"]
+    assert all(lock.acquire() for lock in locks)
     on_another_thread(client.close)
-    assert other.count(prefix="") == 0
-    wait_for(lambda: len(closed) == 2, WAIT_S, "both calls return")
-    wait_for_callbacks()
-
-
-def test_a_callback_that_waits_for_the_caller_of_close_does_not_block_it(other, monkeypatch):
-    monkeypatch.setattr("actcd.client.blocking.renewer.STOP_TIMEOUT_S", 0.1)
-    both = threading.Barrier(2, timeout=WAIT_S)
-    with Client(other.endpoints, timeout=WAIT_S) as client:
-        on_another_thread(client.lock("lock", ttl=TTL_S, on_lost=both.wait).acquire)
-    assert other.count(prefix="") == 0
-    both.wait()
+    assert (seen, other.count(prefix="")) == ([[True, True]] * 2, 0)
 
 
 @pytest.mark.parametrize("first", ["client", "registration"])
