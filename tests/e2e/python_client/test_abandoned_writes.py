@@ -2,15 +2,17 @@
 
 import asyncio
 import socket
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing
 
+import grpc
 import pytest
 
 from actcd.client import AsyncClient, Client, OutcomeUnknown
 from actcd.proto.election_pb2 import CampaignRequest, CampaignResponse
 from actcd.proto.lock_pb2 import LockRequest, LockResponse
 from actcd.proto.rpc_pb2 import StatusRequest
+from actcd.proxy.grpcproxy.upstream.connections import CONNECT_TIMEOUT_S
 from actcd.testing import Node
 from tests.e2e.commands.background import Backgrounds
 from tests.e2e.grpc_proxies import proxy_of, proxying
@@ -141,6 +143,21 @@ def test_the_member_learns_that_a_proxy_has_given_up_its_waiting_calls(relay, tm
             waiter.close()
             wait_for(lambda: any(size and is_closed for size, is_closed in relay.undelivered()), 40, "it is closed")
         wait_for(lambda: store.count(prefix="held/") == 1, 60, "the waiter's key is deleted")
+
+
+@pytest.mark.client
+def test_the_first_lock_through_a_proxy_waits_for_its_only_member(relay, tmp_path):
+    with (
+        ThreadPoolExecutor() as pool,
+        proxying(proxy_of(actcd(), "grpc-proxy"), tmp_path, [relay]) as proxy,
+        Client(proxy.endpoint, timeout=40) as client,
+        grpc.insecure_channel(proxy.endpoint) as channel,  # our client would repeat the call
+    ):
+        request = LockRequest(name=b"held", lease=client.grant_lease(1000)).SerializeToString()
+        with relay.target.pause():
+            waiting = pool.submit(channel.unary_unary("/v3lockpb.Lock/Lock"), request, timeout=100)
+            assert not wait([waiting], CONNECT_TIMEOUT_S + 2).done
+        assert LockResponse.FromString(waiting.result()).key.startswith(b"held/")
 
 
 def test_a_killed_mirror_leaves_no_write(relay, tmp_path):

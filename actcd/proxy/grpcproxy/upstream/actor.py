@@ -358,7 +358,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
         if forward.method in WAITING:
             waiting = self._members[endpoint].waiting
             assert waiting is not None, endpoint
-            return await waiting.ask(forward.method, forward.body, forward.metadata, until_s)
+            return await waiting.ask(forward.method, forward.body, forward.metadata, until_s, may_leave=may_leave)
         link = self._link_to(endpoint)
         return await link.ask(forward.method, forward.body, forward.metadata, until_s, may_leave=may_leave)
 

@@ -7,6 +7,7 @@ the waiting calls, and grant a lock to a client that has got an error.  This con
 from __future__ import annotations
 
 import asyncio
+import math
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.drivers.aio import now
@@ -38,14 +39,12 @@ class WaitingCalls:
         self._used_s = 0.0
         self._is_retired = False
 
-    async def ask(self, method: str, body: bytes, metadata: Metadata, until_s: float | None) -> bytes | Outcome:
+    async def ask(
+        self, method: str, body: bytes, metadata: Metadata, until_s: float | None, *, may_leave: bool
+    ) -> bytes | Outcome:
         """Return the member's response, or how the call has ended without one."""
-        timeout_s = CONNECT_TIMEOUT_S if until_s is None else min(until_s - now(), CONNECT_TIMEOUT_S)
-        try:
-            async with asyncio.timeout(timeout_s), self._connecting:
-                link = await self._connected()
-        except (WireError, OSError, ValueError) as error:
-            drop_tracebacks(error)
+        link = await self._link_by(math.inf if until_s is None else until_s, may_leave=may_leave)
+        if link is None:
             return NOT_SENT
         self._calls_count += 1
         try:
@@ -63,6 +62,18 @@ class WaitingCalls:
     def _close_if_done(self) -> None:
         if self._is_retired and self._link is not None and not self._calls_count:
             self._link.channel.retire()
+
+    async def _link_by(self, until_s: float, *, may_leave: bool) -> Link | None:
+        """Return the connection.  Without another member to try, wait for a stalled one, as other calls do."""
+        while True:
+            try:
+                async with asyncio.timeout(min(until_s - now(), CONNECT_TIMEOUT_S)), self._connecting:
+                    return await self._connected()
+            except (WireError, OSError, ValueError) as error:
+                drop_tracebacks(error)
+                is_stalled = isinstance(error, TimeoutError) and not self._is_retired
+                if may_leave or not is_stalled or now() >= until_s:
+                    return None
 
     async def _connected(self) -> Link:
         if (link := self._link) is not None:
