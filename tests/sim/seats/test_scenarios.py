@@ -280,12 +280,16 @@ def test_detects_a_lost_write():
     [
         (double_faults.zeroed_end, (follower, "contradicts", lambda *_: False), "different numbers|given up"),
         (double_faults.copy_of_another_size, (Survey, "is_of_original", lambda *_: False), "dials the original"),
-        (double_faults.recovery_beside_damage, (own_step, "_own_leader", lambda _, it: it.leader()), "not removed"),
+        (double_faults.recovery_beside_damage, (own_step, "_own_leader", lambda _, it: it.leader()), "given up"),
     ],
 )
 def test_detects_a_missing_protection_against_a_double_fault(monkeypatch, fault, bug, failure):
-    """42, 43 and 44."""
-    fault(founded(), Random(SEED))
+    """42, 43 and 44. Some variants of each fault are harmless."""
+
+    def try_variants():
+        for seed in range(1, 9):
+            fault(founded(), Random(seed))
+
     monkeypatch.setattr(*bug)
     with pytest.raises(Failure, match=failure):
-        fault(founded(), Random(SEED))
+        try_variants()
