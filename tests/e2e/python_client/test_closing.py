@@ -15,7 +15,7 @@ pytestmark = pytest.mark.e2e
 
 @pytest.fixture(autouse=True)
 def patient_close(monkeypatch):
-    """A close() that waits in vain hangs, and a busy machine cuts no wait short."""
+    """Raise the timeouts of close(), so that a needless wait fails the test, and a busy machine does not."""
     for form in ("aio", "blocking"):
         for name in ("renewer.STOP_TIMEOUT_S", "renewer.REVOKE_TIMEOUT_S", "connections.REVOKE_TIMEOUT_S"):
             monkeypatch.setattr(f"actcd.client.{form}.{name}", TTL_S)
