@@ -3,7 +3,6 @@
 Each line has the keys ``level ts caller msg``, for warnings and errors ``event``, then the fields, as JSON or (for a
 terminal) separated by tabs.  Fields named password, token or value are redacted, as are recognizable secrets in any
 text.  The messages are literals at their call sites, and are listed in docs/log-events.md.
-A disabled level costs one call of an empty method.
 """
 
 from __future__ import annotations
@@ -129,14 +128,11 @@ def make_logger(
     streams = () if silent else tuple(stream_factory(output, rotation) for output in settings.log_outputs)
     for_people = bool(streams) and all(stream.isatty() for stream in streams)
     console = settings.log_format == "console" or (settings.log_format == "" and for_people)
-    # Each log has a class of its own, which all loggers that are bound from it share.
-    levelled: type[structlog.stdlib.BoundLogger] = type("LevelledLogger", (structlog.stdlib.BoundLogger,), {})
-    _set_level(levelled, settings)
     newest = _Newest(clock)
-    levelled.newest = newest  # type: ignore[attr-defined]  # see newest_lines
-    levelled.peer_names = names = PeerNames()  # type: ignore[attr-defined]  # see peer_names
+    names = PeerNames()
     processors: list[structlog.typing.Processor] = [
         RateLimit(time.monotonic),
+        structlog.stdlib.PositionalArgumentsFormatter(),
         names,
         _Shape(clock),
         add_etcd_words,
@@ -149,39 +145,37 @@ def make_logger(
         return str(log.warning("dropped lines of the log, because its output was not read", count=count)).encode()
 
     streams = tuple(Backlog(each, notice) if isinstance(each, PipeStream | JournalStream) else each for each in streams)
-    return levelled(_Lines(streams), processors=processors, context={})
+    return _Logger(_Log(streams, _level_of(settings), newest, names), [_filter_by_level, *processors], {})
 
 
-def _set_level(levelled: type[structlog.stdlib.BoundLogger], settings: Logging) -> None:
-    """Give the class the methods of structlog's filtering class for that level."""
-    level = logging.CRITICAL if "/dev/null" in settings.log_outputs else _NUMBER_OF_LEVEL[settings.log_level]
-    for name, method in vars(structlog.make_filtering_bound_logger(level)).items():
-        if not name.startswith("_"):
-            setattr(levelled, name, method)
+def _level_of(settings: Logging) -> int:
+    """Return the lowest level that is written, as a number of the standard library."""
+    return logging.CRITICAL if "/dev/null" in settings.log_outputs else _NUMBER_OF_LEVEL[settings.log_level]
 
 
 class LevelFollower:
     """An address that applies a reloaded `log-level` to all loggers of a log from make_logger, and to libraries."""
 
     def __init__(self, log: structlog.stdlib.BoundLogger) -> None:
-        self._levelled = type(log)
+        self._log = log
 
     def tell(self, message: ConfigUpdate) -> None:
-        settings, root = message.config.logging, logging.getLogger()
-        _set_level(self._levelled, settings)
+        level = _level_of(message.config.logging)
+        self._log.setLevel(level)
+        root = logging.getLogger()
         if any(isinstance(handler, _Routed) for handler in root.handlers):
-            root.setLevel(_NUMBER_OF_LEVEL[settings.log_level])
+            root.setLevel(level)
 
 
 def newest_lines(log: structlog.stdlib.BoundLogger) -> tuple[tuple[float, Fields], ...]:
     """Return the latest lines of *log* and all loggers bound from it, oldest first, with Unix times."""
-    newest: _Newest = type(log).newest  # type: ignore[attr-defined]  # the class is that of make_logger
-    return tuple(newest.lines)
+    assert isinstance(log, _Logger), "not from make_logger"
+    return tuple(log.shared.newest.lines)
 
 
 def peer_names(log: structlog.stdlib.BoundLogger) -> PeerNames:
     """Return the observer from which *log* takes the names of members. Only a log from make_logger uses them."""
-    return getattr(type(log), "peer_names", PeerNames())
+    return log.shared.peer_names if isinstance(log, _Logger) else PeerNames()
 
 
 def route_standard_library(log: structlog.stdlib.BoundLogger, settings: Logging) -> logging.Handler:
@@ -200,10 +194,36 @@ def write_notes(log: structlog.stdlib.BoundLogger, notes: Iterable[ConfigWarning
         write(note.text, **note.fields)
 
 
-class _Lines:
-    """Writes finished lines to all streams, one at a time."""
+class _Logger(structlog.stdlib.BoundLogger):
+    """A logger of a _Log.  For extensions, it also has the methods of structlog's default logger."""
 
-    def __init__(self, streams: tuple[LogStream, ...]) -> None:
+    def __init__(
+        self, logger: _Log, processors: Iterable[structlog.typing.Processor], context: structlog.typing.Context
+    ) -> None:
+        super().__init__(logger, processors, context)
+        self.shared = logger
+
+    def setLevel(self, level: int) -> None:  # noqa: N802 - the base class's name
+        self.shared.level = level
+
+    def get_effective_level(self) -> int:
+        return self.shared.level
+
+    def is_enabled_for(self, level: int) -> bool:
+        return level >= self.shared.level
+
+    msg = structlog.stdlib.BoundLogger.info
+    amsg = structlog.stdlib.BoundLogger.ainfo
+    awarn = structlog.stdlib.BoundLogger.awarning
+
+
+class _Log:
+    """The state that all loggers of one log share.  Writes finished lines to all streams, one at a time."""
+
+    def __init__(self, streams: tuple[LogStream, ...], level: int, newest: _Newest, names: PeerNames) -> None:
+        self.level = level
+        self.newest = newest
+        self.peer_names = names
         self._streams = streams
         self._lock = threading.Lock()
 
@@ -231,6 +251,12 @@ class _Lines:
     critical = fatal = _write_last
 
 
+def _filter_by_level(log: _Log, method: str, call: structlog.typing.EventDict) -> structlog.typing.EventDict:
+    if _NUMBER_OF_LEVEL[_LEVEL_OF_METHOD[method]] < log.level:
+        raise structlog.DropEvent
+    return call
+
+
 class _Shape:
     """Converts the arguments of a log call to etcd's keys, in etcd's order."""
 
@@ -238,7 +264,6 @@ class _Shape:
         self._clock = clock
 
     def __call__(self, _logger: object, method: str, event: structlog.typing.EventDict) -> dict[str, Any]:
-        event.pop("positional_args", None)
         line: dict[str, Any] = {
             "level": event.pop("_level", None) or _LEVEL_OF_METHOD[method],
             "ts": _timestamp(self._clock()),

@@ -97,6 +97,17 @@ def test_lesser_levels_are_off(level: str, written: list[str]) -> None:
     assert [line["level"] for line in lines_of(stream)] == written
 
 
+def test_a_new_level_applies_to_bound_loggers_but_not_to_other_logs() -> None:
+    stream = io.BytesIO()
+    log, other = logger_on(stream), logger_on(stream)
+    bound = log.bind(actor="raft")
+    log.setLevel(logging.DEBUG)
+    bound.debug("%d of %d", 1, 2)
+    other.debug("off")
+    assert [line["msg"] for line in lines_of(stream)] == ["1 of 2"]
+    assert [each.is_enabled_for(logging.DEBUG) for each in (bound, other)] == [True, False]
+
+
 def test_bound_fields_are_in_every_line() -> None:
     """An actor binds its member id once."""
     stream = io.BytesIO()
