@@ -30,7 +30,8 @@ from actcd.core.version import SERVER_VERSION
 from actcd.daemon.bootstrap.datadir import DataDirectoryError
 from actcd.daemon.listeners.engines import NativeEngine
 from actcd.daemon.listeners.sockets import listen_tcp
-from actcd.daemon.logging.logger import make_logger, route_standard_library
+from actcd.daemon.logging.libraries import route_libraries
+from actcd.daemon.logging.logger import make_logger
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.memory import manage_memory
 from actcd.daemon.process.pprof import PROFILES
@@ -115,7 +116,7 @@ def run(arguments: Sequence[str]) -> int:
         return EXIT_FAILED
     logging = Logging(log_level="debug" if flags.debug else "info")
     logger = make_logger(logging)
-    route_standard_library(logger, logging)
+    route_libraries(logger)
     return run_plan(lambda _stopped: plan(flags, logger), logger)
 
 

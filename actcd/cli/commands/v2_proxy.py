@@ -22,7 +22,8 @@ from actcd.daemon.discovery.cancellation import Cancelled, StopToken
 from actcd.daemon.listeners.engines import client_limits, client_security, http_options
 from actcd.daemon.listeners.peer_dialer import proxies_of
 from actcd.daemon.listeners.sockets import ListenError, listen
-from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
+from actcd.daemon.logging.libraries import route_libraries
+from actcd.daemon.logging.logger import make_logger, write_notes
 from actcd.daemon.process.pprof import PROFILES
 from actcd.daemon.tls.load import load_member_tls, tls_files
 from actcd.net.tls.context import ReloadingValue
@@ -54,7 +55,7 @@ def run(config: Config, notes: Sequence[ConfigWarning]) -> int:
     except OSError as error:
         sys.stderr.write(f"cannot open a log output: {without_secrets(str(error))}\n")
         return EXIT_FAILED
-    route_standard_library(logger, config.logging)
+    route_libraries(logger)
     write_notes(logger, notes)
     return run_plan(lambda stopped: plan(config, logger, stopped), logger)
 

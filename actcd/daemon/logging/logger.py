@@ -1,4 +1,4 @@
-"""The log, with lines in etcd's format, from structlog and the standard library's loggers.
+"""The log, with lines in etcd's format.
 
 Each line has the keys ``level ts caller msg``, for warnings and errors ``event``, then the fields, as JSON or (for a
 terminal) separated by tabs.  Fields named password, token or value are redacted, as are recognizable secrets in any
@@ -33,6 +33,7 @@ from actcd.daemon.logging.backlog import Backlog, finish_logs
 from actcd.daemon.logging.etcd_words import add_etcd_words
 from actcd.daemon.logging.event_ids import EVENTS, LIBRARY
 from actcd.daemon.logging.journal import JournalStream
+from actcd.daemon.logging.libraries import set_level_of_libraries
 from actcd.daemon.logging.peer_names import PeerNames
 from actcd.daemon.logging.rates import RateLimit
 from actcd.daemon.logging.rotation import RotatingFile
@@ -76,12 +77,6 @@ _LEVEL_OF_METHOD = {
     "critical": "fatal",
     "fatal": "fatal",
 }
-_LEVEL_OF_NUMBER = (
-    (logging.CRITICAL, "fatal"),
-    (logging.ERROR, "error"),
-    (logging.WARNING, "warn"),
-    (logging.INFO, "info"),
-)
 _NOT_CALLERS = ("structlog", "logging", "actcd.actors.extensions.log", __name__)
 
 
@@ -162,9 +157,7 @@ class LevelFollower:
     def tell(self, message: ConfigUpdate) -> None:
         level = _level_of(message.config.logging)
         self._log.setLevel(level)
-        root = logging.getLogger()
-        if any(isinstance(handler, _Routed) for handler in root.handlers):
-            root.setLevel(level)
+        set_level_of_libraries(level)
 
 
 def newest_lines(log: structlog.stdlib.BoundLogger) -> tuple[tuple[float, Fields], ...]:
@@ -176,15 +169,6 @@ def newest_lines(log: structlog.stdlib.BoundLogger) -> tuple[tuple[float, Fields
 def peer_names(log: structlog.stdlib.BoundLogger) -> PeerNames:
     """Return the observer from which *log* takes the names of members. Only a log from make_logger uses them."""
     return log.shared.peer_names if isinstance(log, _Logger) else PeerNames()
-
-
-def route_standard_library(log: structlog.stdlib.BoundLogger, settings: Logging) -> logging.Handler:
-    """Send the logs of Pykka, asyncio, grpc and others to *log*.  Return the root logger's only handler."""
-    handler = _Routed(log)
-    root = logging.getLogger()
-    root.handlers[:] = [handler]
-    root.setLevel(_NUMBER_OF_LEVEL[settings.log_level])
-    return handler
 
 
 def write_notes(log: structlog.stdlib.BoundLogger, notes: Iterable[ConfigWarning]) -> None:
@@ -225,7 +209,7 @@ class _Log:
         self.newest = newest
         self.peer_names = names
         self._streams = streams
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()  # a garbage collection during a write can log a warning
 
     def _write(self, line: str) -> None:
         data = line.encode("utf-8", "backslashreplace")
@@ -264,10 +248,11 @@ class _Shape:
         self._clock = clock
 
     def __call__(self, _logger: object, method: str, event: structlog.typing.EventDict) -> dict[str, Any]:
+        event.update(event.pop("_fields", ()))  # those of a library, whose names may be invalid as arguments
         line: dict[str, Any] = {
             "level": event.pop("_level", None) or _LEVEL_OF_METHOD[method],
             "ts": _timestamp(self._clock()),
-            "caller": event.pop("_caller", None) or _caller(),
+            "caller": _place(*event.pop("_caller")) if "_caller" in event else _caller(),
             "msg": _text(str(event.pop("event", ""))),
         }
         if "_event" in event:
@@ -368,25 +353,3 @@ def _stack(text: str) -> str:
 
 def _describe(error: BaseException) -> str:
     return _text(str(error)) or type(error).__name__
-
-
-class _Routed(logging.Handler):
-    """Forwards records of the standard library to our logger."""
-
-    def __init__(self, log: structlog.stdlib.BoundLogger) -> None:
-        super().__init__()
-        self._log = log
-
-    def emit(self, record: logging.LogRecord) -> None:
-        try:
-            message = record.getMessage()
-        except (TypeError, ValueError):
-            message = str(record.msg)  # the arguments do not match the format, which alone is still useful
-        level = next((name for number, name in _LEVEL_OF_NUMBER if record.levelno >= number), "debug")
-        write = getattr(self._log, "warning" if level == "warn" else level)
-        write(
-            message,
-            logger=record.name,
-            exc_info=record.exc_info,
-            _caller=_place(record.pathname, record.lineno),
-        )

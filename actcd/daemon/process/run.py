@@ -22,7 +22,8 @@ from actcd.core.secret import without_secrets
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.daemon.disk_faults import disk_fault_in
 from actcd.daemon.logging.backlog import finish_logs
-from actcd.daemon.logging.logger import make_logger, route_standard_library, write_notes
+from actcd.daemon.logging.libraries import route_libraries
+from actcd.daemon.logging.logger import make_logger, write_notes
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.memory import manage_memory
 from actcd.daemon.process.merge_priority import lower_merge_priority
@@ -66,7 +67,7 @@ def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
         place = f"{error.filename}: " if error.filename else ""
         sys.stderr.write(without_secrets(f"cannot open a log output: {place}{error.strerror}\n"))
         return EXIT_REFUSED
-    route_standard_library(logger, config.logging)
+    route_libraries(logger)
     logger.info("actcd release", version=VERSION, commit=COMMIT, python=sys.version.split()[0])
     write_notes(logger, notes)
     stop = StopSignal()

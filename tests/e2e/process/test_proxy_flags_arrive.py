@@ -128,7 +128,7 @@ def recorder(monkeypatch, tmp_path):
 
     for module in (grpc_proxy, v2_proxy):
         monkeypatch.setattr(module, "run_plan", run_plan)
-        monkeypatch.setattr(module, "route_standard_library", skip)
+        monkeypatch.setattr(module, "route_libraries", skip)
     for module, name in ((grpc_proxy, "manage_memory"), (gateway, "end_on"), (gateway, "raise_limit")):
         monkeypatch.setattr(module, name, skip)
     monkeypatch.setattr(grpc_proxy, "Spawner", lambda *_: SimpleNamespace(spawn=spawn, worker=skip, connect=skip))

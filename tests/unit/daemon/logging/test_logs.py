@@ -5,21 +5,22 @@ from __future__ import annotations
 import io
 import json
 import logging
+import sys
 import threading
 from datetime import UTC, datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
 import pytest
+import structlog
 
 from actcd.config.config_warnings import ConfigWarning
 from actcd.config.schema import Logging
-from actcd.daemon.logging.logger import make_logger, open_stream, route_standard_library, write_notes
+from actcd.daemon.logging.libraries import route_libraries
+from actcd.daemon.logging.logger import make_logger, open_stream, write_notes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
-
-    import structlog
 
 MOMENT = datetime(2026, 3, 4, 5, 6, 7, 89, tzinfo=UTC)
 
@@ -246,10 +247,16 @@ def test_lines_of_many_threads_do_not_mix() -> None:
 
 @pytest.fixture
 def root_logger() -> Iterator[None]:
-    """Restore the root logger after the test."""
+    """Undo route_libraries after the test."""
     root = logging.getLogger()
     handlers, level = list(root.handlers), root.level
+    hooks = threading.excepthook, sys.unraisablehook
+    configuration = structlog.get_config()
     yield
+    threading.excepthook, sys.unraisablehook = hooks
+    structlog.configure(**configuration)
+    logging.captureWarnings(capture=False)
+    logging.setLoggerClass(logging.Logger)
     root.handlers[:] = handlers
     root.setLevel(level)
 
@@ -258,7 +265,7 @@ def root_logger() -> Iterator[None]:
 def test_the_standard_library_logs_here_too() -> None:
     """Pykka, asyncio and grpc have their own loggers. Their lines have the same format and name their source."""
     stream = io.BytesIO()
-    route_standard_library(logger_on(stream), Logging())
+    route_libraries(logger_on(stream))
     library = logging.getLogger("pykka")
     library.debug("off")
     library.warning("Unhandled %s", "exception")
@@ -272,6 +279,22 @@ def test_the_standard_library_logs_here_too() -> None:
     assert first["caller"].startswith("logging/test_logs.py:")
     assert second["msg"] == "does not fit %d"
     assert (third["level"], third["error"]) == ("error", "'lost'")
+
+
+@pytest.mark.usefixtures("root_logger")
+def test_fields_of_libraries_may_have_any_name_and_value() -> None:
+    stream = io.BytesIO()
+    route_libraries(logger_on(stream))
+    endless: list[object] = []
+    endless.append(endless)
+    structlog.get_logger().info("%d left", 2, name="tea", level="high")
+    logging.getLogger("shop").warning("odd", extra={"self": 1, 2: 3, "event": "shop-odd", "token": "t"})
+    logging.getLogger("shop").warning("endless", extra={"items": endless})
+    first, second, third = lines_of(stream)
+    assert first.items() >= {"msg": "2 left", "name": "tea", "level": "info", "logger": __name__}.items()
+    assert first["caller"].startswith("logging/test_logs.py:")
+    assert second.items() >= {"msg": "odd", "self": 1, "2": 3, "event": "shop-odd", "token": "<redacted>"}.items()
+    assert third["msg"] == "endless"
 
 
 def test_warnings_of_the_configuration_are_logged() -> None:

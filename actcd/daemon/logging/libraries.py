@@ -1,0 +1,99 @@
+"""Sends the output of libraries and extensions to the log: their loggers, warnings and uncaught exceptions.
+
+This changes the whole process, so a member inside another program does not use it.
+"""
+
+from __future__ import annotations
+
+import logging
+import sys
+import threading
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+import structlog
+
+if TYPE_CHECKING:
+    from structlog.stdlib import BoundLogger
+    from structlog.typing import EventDict
+
+_LEVELS: Final = (logging.CRITICAL, logging.ERROR, logging.WARNING, logging.INFO)
+_NOT_FIELDS: Final = frozenset(("_record", "message", "asctime"))
+"""ExtraAdder's input, and the attributes that the formatter of another handler leaves in a record."""
+
+
+def route_libraries(log: BoundLogger) -> None:
+    """Give them the format, level, outputs and redaction of *log*, which is from make_logger."""
+    root = logging.getLogger()
+    root.handlers[:] = [_Routed(log)]
+    root.setLevel(log.level)
+    structlog.configure(
+        processors=[structlog.contextvars.merge_contextvars, _as_message],
+        logger_factory=structlog.stdlib.LoggerFactory(),
+    )
+    logging.captureWarnings(capture=True)
+    threading.excepthook = partial(_log_crash_of_thread, log)
+    sys.unraisablehook = partial(_log_ignored_exception, log)
+
+
+def set_level_of_libraries(level: int) -> None:
+    """Change their level if they are routed to the log."""
+    root = logging.getLogger()
+    if any(isinstance(handler, _Routed) for handler in root.handlers):
+        root.setLevel(level)
+
+
+class _StructlogCall(dict[str, Any]):
+    """The arguments of a call of structlog, as the message of a record."""
+
+
+def _as_message(_logger: object, _method: str, call: EventDict) -> tuple[tuple[_StructlogCall], dict[str, Any]]:
+    """Unlike with structlog's render_to_log_kwargs, a field may be named like an attribute of records, as `name` is."""
+    return (_StructlogCall(call),), {}
+
+
+class _Routed(logging.Handler):
+    """Forwards records of the standard library to our logger."""
+
+    def __init__(self, log: BoundLogger) -> None:
+        super().__init__()
+        self._log = log
+        self._add_extra = structlog.stdlib.ExtraAdder()
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if isinstance(record.msg, _StructlogCall):
+            fields = dict(record.msg)
+            message = fields.pop("event", "")
+        else:
+            fields = self._extra_of(record)
+            message = _message_of(record)
+        level = next((each for each in _LEVELS if record.levelno >= each), logging.DEBUG)
+        log = self._log.bind(logger=record.name, exc_info=record.exc_info, _caller=(record.pathname, record.lineno))
+        try:
+            log.log(level, message, _fields=fields)
+        except Exception:  # noqa: BLE001 - a field that cannot be shown must not fail the code that logs it
+            log.log(level, message)
+
+    def _extra_of(self, record: logging.LogRecord) -> dict[str, Any]:
+        extra = self._add_extra(logging.root, record.levelname, {"_record": record})
+        fields = {str(name): value for name, value in extra.items() if name not in _NOT_FIELDS}
+        if "event" in fields:
+            fields["_event"] = fields.pop("event")
+        return fields
+
+
+def _message_of(record: logging.LogRecord) -> str:
+    try:
+        return record.getMessage()
+    except (TypeError, ValueError):
+        return str(record.msg)  # the arguments do not match the format, which alone is still useful
+
+
+def _log_crash_of_thread(log: BoundLogger, crash: threading.ExceptHookArgs) -> None:
+    if crash.exc_type is not SystemExit:
+        thread = crash.thread or threading.current_thread()
+        log.error("a thread has ended with an exception", thread=thread.name, exc_info=crash.exc_value)
+
+
+def _log_ignored_exception(log: BoundLogger, ignored: sys.UnraisableHookArgs) -> None:
+    log.warning("Python has ignored an exception", exc_info=ignored.exc_value)
