@@ -104,7 +104,6 @@ class ServerState:
         self.timeouts: dict[bytes, float] = {}
         """Recent values of `grpc-timeout`, decoded to seconds."""
         self._dropped_count = 0
-        self._quiet_until_s = 0.0
         self.draining = False
         self.delivering = False
         """Whether requests are being delivered to services, so that a call of *on_batch_end* will follow."""
@@ -128,11 +127,9 @@ class ServerState:
             self.empty.set()
 
     def log_dropped(self, peer: str, reason: str) -> None:
-        """Log that we have ended a connection, at most once per second."""
+        """Log that we have ended a connection."""
         self._dropped_count += 1
-        if self.now() >= self._quiet_until_s:
-            self._quiet_until_s = self.now() + 1.0
-            self.log.warning("ended a client's connection", peer=peer, reason=reason, total_count=self._dropped_count)
+        self.log.warning("ended a client's connection", peer=peer, reason=reason, total_count=self._dropped_count)
 
     def flush_later(self, connection: Flushable) -> None:
         """Flush *connection* at the end of this turn.  Call this only once before the flush."""

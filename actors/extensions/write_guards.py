@@ -64,8 +64,6 @@ class WriteGuards:
         self._logger = logger
         self._counts: Counter[tuple[str, str]] = Counter()
         """The number of checked writes for each (extension, result)."""
-        self._logged_s: dict[tuple[str, str], int] = {}
-        """When each (extension, result) was last logged."""
 
     def replace(self, guards: Sequence[Guard]) -> None:
         """Use *guards* from now on. Waiting writes begin again, so that each passes all guards of one configuration."""
@@ -140,13 +138,11 @@ class WriteGuards:
         passes = guard.report_only or (has_failed and guard.allows_on_failure)
         key = guard.name, "failed" if has_failed else "reported" if passes else "refused"
         self._counts[key] += 1
-        if self._logged_s.get(key) != (now_s := self._node.wall_s()):
-            self._logged_s[key] = now_s
-            logger = self._logger.bind(extension=guard.name, user=caller.identity.user, remote=caller.peer)
-            if has_failed:
-                logger.warning("a guard could not check a write", error=verdict.message, allowed=passes)
-            elif passes:
-                logger.warning("a guard would refuse a write", reason=verdict.message)
+        fields = {"extension": guard.name, "user": caller.identity.user, "remote": caller.peer}
+        if has_failed:
+            self._logger.warning("a guard could not check a write", **fields, error=verdict.message, allowed=passes)
+        elif passes:
+            self._logger.warning("a guard would refuse a write", **fields, reason=verdict.message)
         if passes:
             return None
         if has_failed:  # not UNAVAILABLE, after which clients cannot know that nothing was written

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.core.metrics import Sample
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Sequence
 
     import structlog
 
@@ -17,33 +17,25 @@ if TYPE_CHECKING:
 
 DELAYED: Final = "delayed"
 REFUSED: Final = "refused"
-LOG_INTERVAL_S: Final = 10.0
-"""Minimum seconds between two lines of the log about the same limit and action."""
 
 
 class LimitEvents:
-    """Belongs to the listener's thread. *now_s* returns monotonic seconds."""
+    """Belongs to the listener's thread."""
 
-    def __init__(self, now_s: Callable[[], float], logger: structlog.stdlib.BoundLogger) -> None:
-        self._now_s = now_s
+    def __init__(self, logger: structlog.stdlib.BoundLogger) -> None:
         self._logger = logger
         self._counts: Counter[tuple[Limit, str]] = Counter()
         self._taken: Counter[tuple[Limit, str]] = Counter()
-        self._logged_s: dict[tuple[Limit, str], float] = {}
 
     def set_limits(self, limits: Sequence[Limit]) -> None:
         """Start the counts of new and changed limits at 0, and drop those of removed ones."""
         keys = [(limit, action) for limit in limits for action in (DELAYED, REFUSED)]
         self._counts = Counter({key: self._counts[key] for key in keys})
-        self._logged_s = {key: self._logged_s[key] for key in keys if key in self._logged_s}
         self._taken &= self._counts
 
     def note(self, limit: Limit, action: str, context: Context, user: str) -> None:
-        key, now_s = (limit, action), self._now_s()
+        key = limit, action
         self._counts[key] += 1
-        if key in self._logged_s and now_s < self._logged_s[key] + LOG_INTERVAL_S:
-            return
-        self._logged_s[key] = now_s
         fields = {"limit": limit.name, "count": self._counts[key], "user": user, "remote": context.peer}
         if limit.report_only:
             self._logger.warning("requests exceed a limit that only reports", would_be=action, **fields)

@@ -10,7 +10,7 @@ import pytest
 import structlog
 
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
-from actcd.daemon.process.call_crashes import QUIET_S, CallCrashes
+from actcd.daemon.process.call_crashes import CallCrashes
 from actcd.net import supervision
 from actcd.storage import plyvel
 from actcd.storage.schema import DamagedRecord
@@ -64,16 +64,15 @@ def test_a_lack_of_descriptors_is_only_logged(loop, seen, caplog):
     assert "accept failed" in caplog.text
 
 
-def test_each_crash_is_counted_few_are_logged_and_damage_of_the_store_is_fatal(monkeypatch):
+def test_each_crash_is_counted_and_logged_and_damage_of_the_store_is_fatal(monkeypatch):
     monkeypatch.delenv("ACTCD_FAIL_STOP")
-    log, fatal, now_s = structlog.testing.LogCapture(), [], 0.0
-    crashes = CallCrashes(structlog.stdlib.BoundLogger(None, [log], {}), lambda: now_s, fatal.append)
+    log, fatal = structlog.testing.LogCapture(), []
+    crashes = CallCrashes(structlog.stdlib.BoundLogger(None, [log], {}), fatal.append)
     for _ in range(6):
         crashes.note(ValueError("a password"))
-        now_s += QUIET_S / 4
     damage = [DamagedRecord("x"), plyvel.CorruptionError("x"), OSError(errno.EIO, "x")]
     for error in damage:
         crashes.note(error)
-    assert [line["total_count"] for line in log.entries] == [1, 5]
+    assert [line["total_count"] for line in log.entries] == [1, 2, 3, 4, 5, 6]
     assert "a password" not in str(log.entries)
     assert (crashes.sample().value, fatal) == (6, damage)

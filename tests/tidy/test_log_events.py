@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from actcd.config.schema import DECLARED
 from actcd.daemon.logging.event_ids import LIBRARY, MESSAGES
+from actcd.daemon.logging.rates import RATES, Rate
 from tests.tidy.sources import MAY_IMPORT, ROOT, modules, nodes_of, parsed
 
 if TYPE_CHECKING:
@@ -124,3 +125,13 @@ def test_event_ids_never_change() -> None:
     assert gone == [], f"keep these ids; if the condition cannot occur any more, append ' retired' in {FROZEN.name}"
     names = [each.split()[0] for each in frozen]
     assert len(names) == len(set(names)), "an id is never given again"
+
+
+def test_the_document_has_every_rate() -> None:
+    rows = re.findall(r"^\| (`.+`) \| (\d+) \| ([\d.]+) s \|(.*)\|$", DOCUMENT.read_text(), re.MULTILINE)
+    rates = {
+        event: Rate(int(burst), float(interval_s), tuple(re.findall(r"\w+", subject)))
+        for events, burst, interval_s, subject in rows
+        for event in re.findall(r"`(.+?)`", events)
+    }
+    assert rates == RATES

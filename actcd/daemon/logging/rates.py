@@ -3,54 +3,114 @@
 from __future__ import annotations
 
 import threading
+from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from structlog import DropEvent
 
-from actcd.daemon.logging.event_ids import EVENTS
+from actcd.core.usage.load import host_of
+from actcd.daemon.logging.event_ids import MESSAGES
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from structlog.typing import EventDict
 
+SUBJECTS_MAX: Final = 100
+"""Subjects of one event that have a rate of their own at a time. All further ones share one."""
+
+_ADDRESS_FIELDS: Final = frozenset(("remote", "remote_addr", "peer"))
+
 
 class Rate(NamedTuple):
-    """At most *burst* lines at once, and then one per interval."""
+    """For each subject, at most *burst* lines at once, and then one per interval."""
 
     burst: int
     interval_s: float
+    subject: tuple[str, ...] = ()
+    """The fields that distinguish subjects, so that a noisy one hides no other. Of an address, only the host counts."""
 
 
 RATES: Final = {
-    "login-failed": Rate(20, 1.0),
     "auth-changed": Rate(1000, 0.1),
+    "call-crashed": Rate(1, 10.0),
+    "connection-ended": Rate(1, 1.0, ("peer",)),
+    "extension-guard-failed": Rate(1, 1.0, ("extension", "user")),
+    "extension-guard-reported": Rate(1, 1.0, ("extension", "user")),
+    "extension-handler-failed": Rate(3, 10.0, ("extension", "handler", "user")),
     "heartbeat-late": Rate(3, 10.0),
+    "limit-exceeded": Rate(1, 10.0, ("limit", "action", "user")),
+    "limit-reported": Rate(1, 10.0, ("limit", "would_be", "user")),
+    "login-failed": Rate(20, 1.0, ("remote",)),
     "member-paused": Rate(3, 10.0),
     "read-index-slow": Rate(3, 10.0),
+    "tls-client-rejected": Rate(1, 60.0, ("remote_addr", "reason")),
+    "tls-peer-rejected": Rate(1, 60.0, ("remote_addr", "reason")),
 }
 
 
 class RateLimit:
-    """Drops lines beyond the rate of their event. The next line has their number as `skipped`. For any thread."""
+    """Drops lines beyond their rate. The subject's next line has their number as `skipped`. For any thread."""
 
     def __init__(self, now_s: Callable[[], float]) -> None:
         self._now_s = now_s
         self._lock = threading.Lock()
-        self._rested_s: dict[str, float] = {}
-        """For each event, the time from which it has its whole burst again."""
-        self._skipped: dict[str, int] = {}
+        self._by_message = {MESSAGES[event]: _EventLimit(rate) for event, rate in RATES.items()}
 
     def __call__(self, _logger: object, _method: str, call: EventDict) -> EventDict:
-        event = EVENTS.get(str(call.get("event")), "")
-        if (rate := RATES.get(event)) is not None:
+        if (limit := self._by_message.get(str(call.get("event")))) is not None:
             with self._lock:
-                now_s = self._now_s()
-                rested_s = max(self._rested_s.get(event, now_s), now_s)
-                if rested_s - now_s > (rate.burst - 1) * rate.interval_s:
-                    self._skipped[event] = self._skipped.get(event, 0) + 1
-                    raise DropEvent
-                self._rested_s[event] = rested_s + rate.interval_s
-                if skipped := self._skipped.pop(event, 0):
-                    call["skipped"] = skipped
+                skipped = limit.admit(call, self._now_s())
+            if skipped is None:
+                raise DropEvent
+            if skipped:
+                call["skipped"] = skipped
         return call
+
+
+class _Budget:
+    def __init__(self) -> None:
+        self.rested_s = -inf
+        """The time from which the subject has its whole burst again."""
+        self.skipped = 0
+
+
+class _EventLimit:
+    """The budgets of one event's subjects."""
+
+    def __init__(self, rate: Rate) -> None:
+        self._rate = rate
+        self._budgets: dict[int, _Budget] = {}
+        """By the hash of the subject, whose length clients choose."""
+        self._shared = _Budget()
+        self._sweep_due_s = -inf
+
+    def admit(self, call: EventDict, now_s: float) -> int | None:
+        """Return the number of lines that were dropped before this one; None if it is dropped, too."""
+        burst, interval_s, fields = self._rate
+        budget = self._budget_of(_subject_of(call, fields), now_s)
+        rested_s = max(budget.rested_s, now_s)
+        if rested_s - now_s > (burst - 1) * interval_s:
+            budget.skipped += 1
+            return None
+        budget.rested_s = rested_s + interval_s
+        skipped, budget.skipped = budget.skipped, 0
+        return skipped
+
+    def _budget_of(self, subject: int, now_s: float) -> _Budget:
+        if subject not in self._budgets:
+            if len(self._budgets) >= SUBJECTS_MAX and now_s >= self._sweep_due_s:
+                self._sweep_due_s = now_s + self._rate.interval_s
+                self._budgets = {each: budget for each, budget in self._budgets.items() if budget.rested_s > now_s}
+            if len(self._budgets) >= SUBJECTS_MAX:
+                return self._shared
+            self._budgets[subject] = _Budget()
+        return self._budgets[subject]
+
+
+def _subject_of(call: EventDict, fields: tuple[str, ...]) -> int:
+    texts = []
+    for name in fields:
+        text = str(call.get(name))
+        texts.append(host_of(text) if name in _ADDRESS_FIELDS else text)
+    return hash(tuple(texts))

@@ -96,7 +96,7 @@ class ThreadActorSystem:
         self._refs: list[pykka.ActorRef[Any]] = []
         self._threads: list[ThreadDispatcher] = []
         self._loops: dict[str, LoopDispatcher] = {}
-        self._call_crashes = CallCrashes(logger, clock.monotonic_s, partial(self.crashed, "ServeActor"))
+        self._call_crashes = CallCrashes(logger, partial(self.crashed, "ServeActor"))
 
     def own_thread(self) -> ThreadDispatcher:
         """Return a dispatcher that gives one actor a thread of its own."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import math
 import os
 import threading
 import traceback
@@ -17,9 +16,6 @@ if TYPE_CHECKING:
 
     import structlog
 
-QUIET_S: Final = 10.0
-"""Shortest time between two stacks in the log, because a client can repeat its request at any rate."""
-
 FAIL_STOP_VARIABLE: Final = "ACTCD_FAIL_STOP"
 """If it is 1, every exception ends the process.  Our tests set it, so that the boundary hides no bug."""
 
@@ -27,16 +23,12 @@ FAIL_STOP_VARIABLE: Final = "ACTCD_FAIL_STOP"
 class CallCrashes:
     """Can be used on any thread.  *fatal* ends the process."""
 
-    def __init__(
-        self, logger: structlog.stdlib.BoundLogger, now_s: Callable[[], float], fatal: Callable[[Exception], None]
-    ) -> None:
+    def __init__(self, logger: structlog.stdlib.BoundLogger, fatal: Callable[[Exception], None]) -> None:
         self._logger = logger
-        self._now_s = now_s
         self._fatal = fatal
         self._is_fail_stop = os.environ.get(FAIL_STOP_VARIABLE) == "1"
         self._lock = threading.Lock()
         self._count = 0
-        self._logged_s = -math.inf
 
     def note(self, error: Exception) -> None:
         if _is_failure_of_the_store(error):
@@ -44,16 +36,14 @@ class CallCrashes:
             return
         with self._lock:
             self._count += 1
-            if self._now_s() >= self._logged_s + QUIET_S:
-                self._logged_s = self._now_s()
-                self._logger.error(
-                    "a call or connection failed because of a bug; the others go on",
-                    error=type(error).__name__,  # its text may quote a client's value or password
-                    total_count=self._count,
-                    stacktrace="Traceback (most recent call last):\n"
-                    + "".join(traceback.format_tb(error.__traceback__))
-                    + type(error).__name__,
-                )
+            self._logger.error(
+                "a call or connection failed because of a bug; the others go on",
+                error=type(error).__name__,  # its text may quote a client's value or password
+                total_count=self._count,
+                stacktrace="Traceback (most recent call last):\n"
+                + "".join(traceback.format_tb(error.__traceback__))
+                + type(error).__name__,
+            )
         if self._is_fail_stop:
             self._fatal(error)
         else:

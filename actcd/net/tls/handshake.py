@@ -36,10 +36,6 @@ HANDSHAKES_MAX: Final = 10_000
 HELLO_BYTES: Final = 16 << 10
 """A queued connection is read up to this size, so that its end is noticed and a client that gave up costs nothing."""
 
-REFUSALS_REMEMBERED_MAX: Final = 100
-QUIET_S: Final = 60.0
-"""A client that is rejected repeatedly for the same reason is logged again only after a pause of this length."""
-
 TLS_HANDSHAKE: Final = 0x16
 """The first byte of a TLS client; no other protocol here begins with it."""
 
@@ -67,7 +63,6 @@ class HandshakeTracker:
         self.server = server
         self.security = security
         self._waiting: dict[HandshakeConnection, None] = {}
-        self._refused_s: dict[tuple[str, str], float] = {}
 
     def add(self, connection: HandshakeConnection) -> None:
         """Add a connection.  If there are too many, the oldest one is closed."""
@@ -80,21 +75,11 @@ class HandshakeTracker:
         self._waiting.pop(connection, None)
 
     def refused(self, peer: str, reason: str) -> None:
-        """Log that *peer* was rejected, unless the same happened less than QUIET_S before."""
-        now_s = self.server.now()
-        key = (peer.rpartition(":")[0], reason)
-        before_s = self._refused_s.pop(key, None)
-        self._refused_s[key] = now_s
-        if len(self._refused_s) > REFUSALS_REMEMBERED_MAX:
-            del self._refused_s[next(iter(self._refused_s))]
-        if before_s is None or now_s - before_s > QUIET_S:
-            self.server.log.warning(
-                "rejected connection on peer endpoint"
-                if self.security.for_peers
-                else "rejected connection on client endpoint",
-                remote_addr=peer,
-                reason=reason,
-            )
+        """Log that *peer* was rejected.  The log limits the rate for each *reason*, so it must not contain the time."""
+        if self.security.for_peers:
+            self.server.log.warning("rejected connection on peer endpoint", remote_addr=peer, reason=reason)
+        else:
+            self.server.log.warning("rejected connection on client endpoint", remote_addr=peer, reason=reason)
 
 
 class HandshakeConnection(SharedBufferProtocol):

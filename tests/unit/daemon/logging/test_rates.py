@@ -5,7 +5,7 @@ from contextlib import suppress
 from structlog import DropEvent
 
 from actcd.daemon.logging.event_ids import MESSAGES
-from actcd.daemon.logging.rates import RateLimit
+from actcd.daemon.logging.rates import SUBJECTS_MAX, RateLimit
 
 
 def test_a_flood_is_counted_and_hides_no_other_event():
@@ -18,3 +18,28 @@ def test_a_flood_is_counted_and_hides_no_other_event():
         assert "skipped" not in limit(None, "", {"event": MESSAGES["auth-changed"]})
         now_s += 1
     assert [line.get("skipped") for line in lines] == [None] * 20 + [80, 99]
+
+
+def rejections(limit, addresses):
+    """Return the address and the count of each line that is written."""
+    lines = []
+    for address in addresses:
+        with suppress(DropEvent):
+            lines.append(limit(None, "", {"event": MESSAGES["tls-client-rejected"], "remote_addr": address}))
+    return [(line["remote_addr"], line.get("skipped", 0)) for line in lines]
+
+
+def test_a_noisy_host_hides_no_other_host():
+    now_s = 0
+    limit = RateLimit(lambda: now_s)
+    assert rejections(limit, [*(f"noisy:{port}" for port in range(1000)), "b:1"]) == [("noisy:0", 0), ("b:1", 0)]
+    now_s += 60
+    assert rejections(limit, ["b:2", "noisy:1"]) == [("b:2", 0), ("noisy:1", 999)]
+
+
+def test_too_many_subjects_share_a_rate_until_others_have_rested():
+    now_s = 0
+    limit = RateLimit(lambda: now_s)
+    assert len(rejections(limit, [f"host{number}:1" for number in range(10 * SUBJECTS_MAX)])) == SUBJECTS_MAX + 1
+    now_s += 60
+    assert rejections(limit, ["a:1", "b:1"]) == [("a:1", 0), ("b:1", 0)]

@@ -1,10 +1,7 @@
 """Handshakes that are queued at a busy member."""
 
-from structlog.testing import CapturingLogger
-
 from actcd.net.tls.handshake import (
     HELLO_BYTES,
-    REFUSALS_REMEMBERED_MAX,
     HandshakeConnection,
     HandshakeTracker,
     TlsPolicy,
@@ -42,12 +39,3 @@ def test_a_draining_listener_closes_queued_and_new_connections():
     server.draining = True
     HandshakeConnection(HandshakeTracker(server, TlsPolicy(None))).connection_made(new)
     assert (queued.aborted, new.aborted, len(server.connections)) == (True, True, 0)
-
-
-def test_only_the_latest_refusals_are_remembered():
-    server = World().commons
-    server.log = CapturingLogger()
-    tracker, reasons = HandshakeTracker(server, TlsPolicy(None)), list(map(str, range(REFUSALS_REMEMBERED_MAX + 1)))
-    for reason in (*reasons, "1", "0"):
-        tracker.refused("192.0.2.1:1", reason)
-    assert [call.kwargs["reason"] for call in server.log.calls] == [*reasons, "0"]

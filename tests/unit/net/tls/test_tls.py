@@ -17,6 +17,7 @@ import pytest
 import structlog
 from structlog.testing import CapturingLogger
 
+from actcd.daemon.logging.rates import RateLimit
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import Call, HttpRequest, HttpResponder, Limits, Routes
 from actcd.net.tls import handshake as door
@@ -77,7 +78,7 @@ class Served:
         echo = {"/test.Echo/Echo": lambda call, message: call.reply(message)}
         routes = Routes({"/test.Echo/Name": tell_common_name, **echo}, {})
         self.logger = CapturingLogger()
-        log = structlog.wrap_logger(self.logger, processors=[])
+        log = structlog.wrap_logger(self.logger, processors=[RateLimit(lambda: 0.0)])
         self.listener = NativeListener(
             routes,
             tell_security,

@@ -9,6 +9,7 @@ from actcd.core import steps
 from actcd.core.auth.rules import AuthInfo, AuthRules
 from actcd.core.usage.limits import Limit
 from actcd.core.usage.rates import DELAY_S_MAX
+from actcd.daemon.logging.rates import RateLimit
 from actcd.proto import rpc_pb2 as pb
 from actcd.services.interceptors.admission import OVER_RATE, Admission, Entrance
 from actcd.services.routes import client_routes
@@ -27,7 +28,10 @@ class Listener(FakeNode):
         super().__init__()
         self.clock, self.log = FakeClock(), structlog.testing.LogCapture()
         self.admission = Admission(
-            self, self.clock.monotonic_s, structlog.stdlib.BoundLogger(None, [self.log], {}), count().__next__
+            self,
+            self.clock.monotonic_s,
+            structlog.stdlib.BoundLogger(None, [RateLimit(self.clock.monotonic_s), self.log], {}),
+            count().__next__,
         )
         self.admission.set_rates(limits)
         self.timers, self.served = [], []
