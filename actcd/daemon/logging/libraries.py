@@ -5,9 +5,11 @@ This changes the whole process, so a member inside another program does not use 
 
 from __future__ import annotations
 
+import _thread
 import logging
 import sys
 import threading
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -96,4 +98,7 @@ def _log_crash_of_thread(log: BoundLogger, crash: threading.ExceptHookArgs) -> N
 
 
 def _log_ignored_exception(log: BoundLogger, ignored: sys.UnraisableHookArgs) -> None:
-    log.warning("Python has ignored an exception", exc_info=ignored.exc_value)
+    """Log on a new thread, without waiting for its start: a garbage collection may run within the locks of the log."""
+    error = ignored.exc_value
+    with suppress(RuntimeError):  # the interpreter is ending, or the process has no threads left
+        _thread.start_new_thread(lambda: log.warning("Python has ignored an exception", exc_info=error), ())
