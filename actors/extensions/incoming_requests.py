@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING, Final, NamedTuple, assert_never
 
+from actcd.actors.extensions.headers import Headers
 from actcd.actors.messages.extension import (
     ClientStreamClosed,
     PageRequest,
@@ -90,7 +91,8 @@ class IncomingRequests:
         forwarded: PageRequest | RpcRequest | WriteRequest
         match message:
             case HttpRequestReceived():
-                forwarded = PageRequest(ticket, message.request, message.identity, message.rules, message.is_local)
+                request = message.request._replace(headers=Headers(message.request.headers))
+                forwarded = PageRequest(ticket, request, message.identity, message.rules, message.is_local)
                 asked = _Asked(message.requester, len(message.request.body), PageResponse)
             case CallReceived():
                 forwarded = RpcRequest(ticket, message.method, message.payload, message.peer, message.identity)

@@ -40,7 +40,7 @@ class Request:
     query: Mapping[str, str] = field(default_factory=dict)
     """The parameters of a page. Looking up a missing one with brackets refuses the request."""
     headers: Mapping[str, str] = field(default_factory=dict, repr=False)
-    """The HTTP headers of a page's request, by lower-case names."""
+    """The HTTP headers of a page's request, by lower-case names. Look-ups ignore case."""
     message: Any = None
     """The decoded request of a gRPC method that declares its type."""
 
