@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+LOGGED_KEY_BYTES_MAX: Final = 256
+
 
 def printable(text: str) -> str:
     """Return *text* in one line, with escapes for control characters, invisible ones, and bytes that are not UTF-8."""
@@ -11,6 +15,12 @@ def printable(text: str) -> str:
 def printable_key(key: bytes) -> str:
     """Return a key as printable text. Backslashes are doubled, so that different keys look different."""
     return printable(key.replace(b"\\", b"\\\\").decode(errors="surrogateescape"))
+
+
+def logged_key(key: bytes) -> str:
+    """Return the beginning of a key as printable text. A key may have megabytes."""
+    text = printable_key(key[:LOGGED_KEY_BYTES_MAX])
+    return text if len(key) <= LOGGED_KEY_BYTES_MAX else f"{text}..."
 
 
 def shortened(text: str, length_max: int) -> str:

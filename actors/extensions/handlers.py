@@ -30,10 +30,10 @@ from actcd.actors.messages.extension import (
     WatchUpdate,
 )
 from actcd.client.errors import EtcdError, Unauthenticated
-from actcd.client.items import decode, prefix_end
+from actcd.client.items import decode, encode, prefix_end
 from actcd.core.apply.guarded import overlaps, writes_of
 from actcd.core.apply.operations import Put
-from actcd.core.printable import shortened
+from actcd.core.printable import logged_key, shortened
 from actcd.net.rpc import OK, Code, Status
 from actcd.services.extension_routes import NO_LOGIN, lacks_login
 from actcd.services.gateway.calls import HTTP_STATUS, error_body
@@ -112,7 +112,10 @@ class Handlers:
             text = f"{shortened(write.key, KEY_CHARACTERS_MAX)}: {refused}"
             return checked_status(Status(Code.FAILED_PRECONDITION if is_open else refused.code, text))
         except Exception as error:  # noqa: BLE001 - fails this request
-            return self._status_of(name, error)._replace(code=Code.INTERNAL)
+            key = logged_key(encode(write.key))
+            return self._status_of(name, error, user=write.user, remote=write.peer, key=key)._replace(
+                code=Code.INTERNAL
+            )
         return OK
 
     def _take_page(self, asked: PageRequest) -> bool:
@@ -137,7 +140,8 @@ class Handlers:
                     self._warn_of_status(route.handler, result)
                     self._respond(asked, result)
                 except Exception as error:  # noqa: BLE001 - fails this request
-                    self._refuse(asked, self._status_of(route.handler, error))
+                    about = {"user": asked.identity.user, "remote": http.peer, "path": http.path}
+                    self._refuse(asked, self._status_of(route.handler, error, **about))
         return True
 
     def _warn_of_status(self, name: str, result: object) -> None:
@@ -173,7 +177,8 @@ class Handlers:
                 encoded = result.SerializeToString() if isinstance(result, Message) else result
                 self._node.answer(called, b"" if encoded is None else encoded)
             except Exception as error:  # noqa: BLE001 - fails this request
-                self._node.refuse(called, self._status_of(route.handler, error))
+                status = self._status_of(route.handler, error, user=called.identity.user, remote=called.peer)
+                self._node.refuse(called, status)
 
     def _stream(self, opened: StreamOpened, message: object) -> None:
         name = self._declared.routes[opened.method, STREAM].handler
@@ -184,7 +189,7 @@ class Handlers:
             self._methods[name](opened, message)
         except Exception as error:  # noqa: BLE001 - fails this stream
             self._failed |= {opened.ticket} & self._streams.keys()
-            self._node.finish(opened, self._status_of(name, error))
+            self._node.finish(opened, self._status_of(name, error, user=opened.identity.user, remote=opened.peer))
 
     def _request(self, path: str, body: bytes, caller: Caller, clients: ExitStack) -> Request:
         links = self._node.links
@@ -192,7 +197,8 @@ class Handlers:
             path, body, caller.identity.user, caller.peer, lambda: clients.enter_context(links.connect(caller))
         )
 
-    def _status_of(self, handler: str, error: Exception) -> Status:
+    def _status_of(self, handler: str, error: Exception, **request: str) -> Status:
+        """Return the status for the client. An unexpected *error* is logged, with the fields of its *request*."""
         if isinstance(error, Refused):
             return checked_status(Status(error.code, str(error)))
         if isinstance(error, EtcdError):
@@ -200,7 +206,7 @@ class Handlers:
             return checked_status(Status(code, error.server_text or str(error)))
         if isinstance(error, NO_REPLY):
             return checked_status(Status(Code.UNAVAILABLE, f"{self._node.name}.{handler} got no reply: {error}"))
-        log_failure(self._node.logger, handler, error)
+        log_failure(self._node.logger, handler, error, **request)
         return Status(Code.INTERNAL, f"{self._node.name}.{handler} raised {type(error).__name__}; see the member's log")
 
 

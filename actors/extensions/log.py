@@ -49,10 +49,12 @@ def describe(error: BaseException) -> tuple[str, str]:
         return type(error).__name__, "".join(traceback.format_tb(error.__traceback__))
 
 
-def log_failure(logger: structlog.stdlib.BoundLogger, handler: str, error: BaseException) -> None:
-    """Log an exception that the extension survives."""
+def log_failure(logger: structlog.stdlib.BoundLogger, handler: str, error: BaseException, **request: str) -> None:
+    """Log an exception that the extension survives, with the fields of the *request* that caused it."""
     text, stacktrace = describe(error)
-    logger.error("a handler of an extension raised an exception", handler=handler, error=text, stacktrace=stacktrace)
+    logger.error(
+        "a handler of an extension raised an exception", handler=handler, **request, error=text, stacktrace=stacktrace
+    )
 
 
 def log_mistake(logger: structlog.stdlib.BoundLogger, handler: str, advice: str) -> None:

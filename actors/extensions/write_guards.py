@@ -14,12 +14,14 @@ from actcd.core.apply.auth import check_delete, check_put, check_txn
 from actcd.core.apply.guarded import touches
 from actcd.core.errors import EtcdError
 from actcd.core.metrics import Sample
+from actcd.core.printable import logged_key
 from actcd.core.wire import tags
 from actcd.net import supervision
 from actcd.net.rpc import OK, Code, Status
 from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, TxnRequest
 from actcd.services.extension_routes import AUTHOR, CURSORS
 from actcd.services.interceptors.auth import refuse
+from actcd.services.interceptors.request_keys import key_of_write
 from actcd.services.rpc.kv import no_lease
 
 if TYPE_CHECKING:
@@ -110,7 +112,7 @@ class WriteGuards:
 
         def decide(verdict: Status) -> None:
             self._withdraw(requester)
-            refusal = self._refusal(guard, verdict, write.request.caller)
+            refusal = self._refusal(guard, verdict, write)
             if refusal is not None:
                 write.call.fail(refusal)
             else:
@@ -129,7 +131,7 @@ class WriteGuards:
             asked.cancel_timer()
             self._backend.withdraw(asked.guard.number, requester)
 
-    def _refusal(self, guard: Guard, verdict: Status, caller: Caller) -> Status | None:
+    def _refusal(self, guard: Guard, verdict: Status, write: _Write) -> Status | None:
         """Count and log *verdict*. Return the status for the client; None if the write goes on."""
         if verdict == OK:
             self._counts[guard.name, "accepted"] += 1
@@ -138,8 +140,10 @@ class WriteGuards:
         passes = guard.report_only or (has_failed and guard.allows_on_failure)
         key = guard.name, "failed" if has_failed else "reported" if passes else "refused"
         self._counts[key] += 1
+        caller = write.request.caller
         fields = {"extension": guard.name, "user": caller.identity.user, "remote": caller.peer}
         if has_failed:
+            fields["key"] = logged_key(key_of_write(write.request.tag, write.request.body))
             self._logger.warning("a guard could not check a write", **fields, error=verdict.message, allowed=passes)
         elif passes:
             self._logger.warning("a guard would refuse a write", **fields, reason=verdict.message)

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 _WRITES: Final = frozenset(("Put", "DeleteRange"))
 _NAME_A_KEY: Final = _WRITES | {"Range", "RangeStream", "Lock", "Unlock", "Campaign", "Leader"}
 """Methods whose first field is a key."""
+_METHOD_OF_TAG: Final = {tags.ENTRY_PUT: "Put", tags.ENTRY_DELETE_RANGE: "DeleteRange", tags.ENTRY_TXN: "Txn"}
 _OPS_MAX: Final = 512
 
 
@@ -33,6 +34,12 @@ def keys_of(method: str, payload: bytes) -> tuple[bytes | None, list[tuple[bytes
         return None, []
     key = payload[at : at + min(size, NAME_BYTES_MAX)]
     return key, [(key, len(payload))] if method in _WRITES else []
+
+
+def key_of_write(tag: bytes, body: bytes) -> bytes:
+    """Return the first key of a request that an entry would have under *tag*; empty without one."""
+    first, _ = keys_of(_METHOD_OF_TAG.get(tag, ""), body)
+    return first or b""
 
 
 def is_deletion(payload: bytes) -> bool:
