@@ -101,7 +101,8 @@ class ExtensionDispatcher(Dispatcher):
             return
         self._error = error
         if not (self.node.links.is_cut_off and isinstance(error, EtcdError | ActorDeadError)):
-            self._supervisor.tell(ExtensionCrashed(self._instance, type(error).__name__, *describe(error)))
+            changes = next((each.failure() for each in self.node.followers if each.failure()), {})
+            self._supervisor.tell(ExtensionCrashed(self._instance, type(error).__name__, *describe(error), changes))
 
     @override
     def make_mailbox(self, _actor: NodeActor[Any]) -> Mailbox:

@@ -17,6 +17,7 @@ from actcd.actors.extensions.values import Changes
 from actcd.actors.messages.extension import StreamEnded, WatchUpdate
 from actcd.client.errors import Compacted, Unavailable
 from actcd.client.items import Event, decode, encode, events_of, interval, item_of
+from actcd.core.printable import logged_key
 from actcd.proto.rpc_pb2 import RangeRequest, WatchProgressRequest, WatchRequest
 from actcd.services.extension_routes import CURSORS
 
@@ -32,6 +33,7 @@ PAUSE_S_MAX: Final = 30.0
 STORE_AFTER_S: Final = 0.2
 """The cursor is stored this long after a delivery, so that a busy prefix does not double the writes."""
 PROGRESS_EVERY_S: Final = 5.0
+LOGGED_KEYS_MAX: Final = 5
 READ_BYTES: Final = 1 << 20
 READ_KEYS_MAX: Final = 64
 """A reload reads about READ_BYTES at a time. A range can be limited only by keys, whose sizes are not known before."""
@@ -93,6 +95,7 @@ class Follower:
         self._watch = 0
         self._is_behind = True
         self._pause_s = PAUSE_FIRST_S
+        self._failure: dict[str, object] = {}
         node.followers.append(self)
         node.later(0, Job(partial(self._try, self._resume)))
         node.every(PROGRESS_EVERY_S, self._keep_up)
@@ -128,11 +131,16 @@ class Follower:
             self._try(partial(self._recover, message))
         return True
 
+    def failure(self) -> dict[str, object]:
+        """Return the log's fields for the changes at which the handler has just raised an exception, if it has."""
+        return self._failure
+
     def _try(self, step: Callable[[], None]) -> None:
         node = self._node
         if node.stopping.is_set():
             return
-        if (wait_s := attempt(node, step, self._pause_s)) is not None:
+        if (wait_s := attempt(node, step, self._pause_s, self.failure)) is not None:
+            self._failure = {}
             node.close(self._watch)
             if wait_s < inf:
                 node.later(wait_s, Job(partial(self._try, self._resume)))
@@ -201,7 +209,19 @@ class Follower:
 
     def _handle(self, changes: Changes) -> None:
         self._is_behind = True
-        self._handler(changes)
+        first_events, count = changes.events[:LOGGED_KEYS_MAX], len(changes.events)  # the handler may empty the list
+        try:
+            self._handler(changes)
+        except BaseException:
+            self._failure = {
+                "prefix": logged_key(encode(self._prefix)),
+                "revision": changes.revision,
+                "keys": [logged_key(encode(each.key)) for each in first_events],
+                "count": count,
+                "is_reload": changes.is_reload,
+                "cursor": self.cursor_key or "",
+            }
+            raise
         self._reload_revision = 0
         self.revision, self._pause_s, self._is_behind = changes.revision, PAUSE_FIRST_S, False
         now_s = self._info.clock.monotonic_s()

@@ -12,7 +12,7 @@ import pykka
 from actcd.client.errors import EtcdError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
     from threading import Event
 
     from actcd.actors.extensions.info import ExtensionInfo
@@ -74,13 +74,20 @@ class JobNode(Protocol):
     def logger(self) -> ExtensionLogger: ...
 
 
-def attempt(node: JobNode, work: Callable[[], object], wait_s: float) -> float | None:
-    """Call *work*. After an error of the store, another actor or system, return the time to wait: *wait_s* or more."""
+def attempt(
+    node: JobNode, work: Callable[[], object], wait_s: float, about: Callable[[], Mapping[str, object]] = dict
+) -> float | None:
+    """Call *work*. After an error of the store, another actor or system, return the time to wait: *wait_s* or more.
+
+    *about* returns further fields for the log.
+    """
     try:
         work()
     except (OSError, EtcdError, *NO_REPLY) as error:
         wait_s = max(wait_s, error.wait_s) if isinstance(error, RetryLater) else wait_s
         if wait_s < inf and not node.stopping.is_set():
-            node.logger.warning("an extension's work has failed and will be repeated", error=error, wait_s=wait_s)
+            node.logger.warning(
+                "an extension's work has failed and will be repeated", **about(), error=error, wait_s=wait_s
+            )
         return wait_s
     return None

@@ -148,7 +148,11 @@ class InstanceKeeper:
                     self._logger.warning("an extension has not started yet", extension=extension.name)
             case ExtensionCrashed():
                 self._logger.error(
-                    "an extension crashed", extension=extension.name, error=message.error, stacktrace=message.stacktrace
+                    "an extension crashed",
+                    extension=extension.name,
+                    **message.changes,
+                    error=message.error,
+                    stacktrace=message.stacktrace,
                 )
                 extension.cycle.note_crash(message.kind)
                 instance.incoming.reject_all("the extension has stopped")
