@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules
-from actcd.core.errors import AuthOldRevision, InvalidAuthToken, UserEmpty
+from actcd.core.errors import AuthOldRevision, EtcdError, InvalidAuthToken, UserEmpty
 from actcd.net.rpc import Code, Routes, Status, StreamHandler
 from actcd.override import override
 from actcd.services.errors import status_of
@@ -216,16 +216,20 @@ def _admit(
     then: Callable[[AuthInfo], None],
     fail: Callable[[Status], None],
 ) -> None:
+    def reject(error: EtcdError) -> None:
+        node.note_refusal(context, error)
+        fail(NO_LOGIN if isinstance(error, UserEmpty) else status_of(error))
+
     def check(identity: AuthInfo) -> None:
         if is_closed and lacks_login(node.auth, identity):
-            fail(NO_LOGIN)
+            reject(UserEmpty())
         elif node.auth.enabled and identity != ANONYMOUS and identity.revision < node.auth.revision:
-            fail(status_of(AuthOldRevision()))  # a signed token, which may be from before a change of its password
+            reject(AuthOldRevision())  # a signed token, which may be from before a change of its password
         else:
             then(identity)
 
     if node.auth.enabled:
-        node.identify(context, check, lambda error: fail(status_of(error)))
+        node.identify(context, check, reject)
     else:
         then(ANONYMOUS)
 
@@ -282,6 +286,7 @@ class _Carried(StreamHandler):
         if not self._opened:
             self._early.append(message)
         elif self._node.auth.enabled and self._current_password() != self._password:
+            self._node.note_refusal(self._stream, InvalidAuthToken())
             self._stream.finish(status_of(InvalidAuthToken()))
         else:
             self._backend.client_said(self._stream, message)

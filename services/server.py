@@ -311,6 +311,9 @@ class EtcdServer(Protocol):
         has not applied yet.  *refuse* gets InvalidAuthToken.  Call it only while authentication is enabled.
         """
 
+    def note_refusal(self, context: Context, error: EtcdError, key: bytes = b"") -> None:
+        """Log *error* if authentication refuses the request with it.  *key* is the request's first, if any."""
+
     def hash_password(self, call: Call, job: Callable[[], object], then: Callable[[object], None]) -> None:
         """Run *job* on the thread for passwords, and pass its result to *then*.
 

@@ -216,6 +216,11 @@ class PermissionNotGiven(EtcdError):
 class PermissionDenied(EtcdError):
     text = "etcdserver: permission denied"
 
+    def __init__(self, key: bytes = b"") -> None:
+        super().__init__()
+        self.key = key
+        """The denied key, or the start of the denied range. Only for the log."""
+
 
 class RoleNotGranted(EtcdError):
     text = "etcdserver: role is not granted to the user"

@@ -33,10 +33,12 @@ from actcd.client.errors import EtcdError, Unauthenticated
 from actcd.client.items import decode, encode, prefix_end
 from actcd.core.apply.guarded import overlaps, writes_of
 from actcd.core.apply.operations import Put
+from actcd.core.errors import UserEmpty
 from actcd.core.printable import logged_key, shortened
 from actcd.net.rpc import OK, Code, Status
 from actcd.services.extension_routes import NO_LOGIN, lacks_login
 from actcd.services.gateway.calls import HTTP_STATUS, error_body
+from actcd.services.interceptors.refusals import log_refusal
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -129,6 +131,7 @@ class Handlers:
         if route is None or route.verb not in verbs:
             self._respond(asked, Response("Method Not Allowed\n", 405, {"allow": ", ".join(verbs)}))
         elif not route.is_public and lacks_login(asked.rules, asked.identity):  # another verb of the path is public
+            log_refusal(self._node.logger, UserEmpty(), asked.identity.user, http.peer, http.path)
             self._refuse(asked, NO_LOGIN)
         else:
             with ExitStack() as clients:

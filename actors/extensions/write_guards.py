@@ -20,7 +20,7 @@ from actcd.net import supervision
 from actcd.net.rpc import OK, Code, Status
 from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, TxnRequest
 from actcd.services.extension_routes import AUTHOR, CURSORS
-from actcd.services.interceptors.auth import refuse
+from actcd.services.interceptors.auth import deny
 from actcd.services.interceptors.request_keys import key_of_write
 from actcd.services.rpc.kv import no_lease
 
@@ -88,7 +88,7 @@ class WriteGuards:
             if (denial := _denial(self._node.auth, request)) is None:
                 self._begin(write)
             else:
-                refuse(call, denial)
+                deny(self._node, call, key_of_write(tag, body), denial)
 
         # Users without the permission neither occupy a guard, nor see its messages.
         if _denial(self._node.auth, request) is None:

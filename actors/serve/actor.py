@@ -164,10 +164,18 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             self.reads,
             self._now_s,
             options.request_timeout_s,
+            logger,
             client_cert_auth=options.client_cert_auth,
         )
         self._proposals = ProposalQueue(
-            refs.raft, me, self._leadership, self.reads.times, self._slow, self._now_s, self.call_later
+            refs.raft,
+            me,
+            self._leadership,
+            self.reads.times,
+            self._slow,
+            self._authenticator.note_refusal,
+            self._now_s,
+            self.call_later,
         )
         prefix_limits = PrefixLimits(self.admission)
         self.writes = ServerWrites(
@@ -377,6 +385,10 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     @override
     def identify(self, context: Context, then: Callable[[AuthInfo], None], refuse: Callable[[EtcdError], None]) -> None:
         self._authenticator.identify(context, then, refuse)
+
+    @override
+    def note_refusal(self, context: Context, error: EtcdError, key: bytes = b"") -> None:
+        self._authenticator.note_refusal(context, error, key)
 
     @override
     def hash_password(self, call: Call, job: Callable[[], object], then: Callable[[object], None]) -> None:

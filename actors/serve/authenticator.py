@@ -6,13 +6,16 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.serve import AuthUpdate, TokensUsed
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo
-from actcd.core.errors import EtcdError, InvalidAuthToken
+from actcd.core.errors import EtcdError, InvalidAuthToken, UserNotFound
 from actcd.net import supervision
 from actcd.services.concurrency.inner import InnerContext
 from actcd.services.interceptors.auth import certified_name, token_in
+from actcd.services.interceptors.refusals import REFUSALS, log_refusal
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+
+    import structlog
 
     from actcd.actors.messages.apply import ApplyMessage
     from actcd.actors.runtime.address import Address
@@ -55,6 +58,7 @@ class Authenticator:
         reads: ServerReads,
         now_s: Callable[[], float],
         timeout_s: float,
+        logger: structlog.stdlib.BoundLogger,
         *,
         client_cert_auth: bool,
     ) -> None:
@@ -65,6 +69,7 @@ class Authenticator:
         self._reads = reads
         self._now_s = now_s
         self._timeout_s = timeout_s
+        self._logger = logger
         self._client_cert_auth = client_cert_auth
         self._applied_index = 0
         self._waiting: dict[_Waiting, None] = {}
@@ -105,6 +110,28 @@ class Authenticator:
             refuse(InvalidAuthToken())
         else:
             then(identity)
+
+    def note_refusal(self, context: Context, error: EtcdError, key: bytes = b"") -> None:
+        """See EtcdServer. The caller is identified again, so that successful requests need not keep its name."""
+        if not self.rules.enabled or not isinstance(error, REFUSALS):
+            return
+        if isinstance(error, InvalidAuthToken):
+            expired = self.tokens.expired_user(token_in(context.metadata) or "")
+            user, has_expired = expired or "", expired is not None
+        else:
+            user, has_expired = self._user_of(context), False
+        if isinstance(error, UserNotFound) and user in self.rules.users:
+            return  # the missing user is not the caller, but the subject of its request
+        log_refusal(self._logger, error, user, context.peer, context.method, key, has_expired=has_expired)
+
+    def _user_of(self, context: Context) -> str:
+        if isinstance(context, InnerContext) and context.caller.user:
+            return context.caller.user
+        token = token_in(context.metadata)
+        if token is None:
+            return (certified_name(context) or "") if self._client_cert_auth else ""
+        identity = self.tokens.identify(token, self.rules, self._now_s())
+        return "" if identity is None else identity.user
 
     def follow(self, update: AuthUpdate) -> None:
         """Adopt the current rules, and apply changes of tokens."""

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.errors import EtcdError
     from actcd.core.types import RequestId, Term
-    from actcd.net.rpc import Status
+    from actcd.net.rpc import Call, Context, Status
     from actcd.services.interceptors.request_duration import RequestDurations
     from actcd.services.interceptors.slow_requests import SlowRequests
     from actcd.services.proposal_timeouts import Leadership
@@ -53,6 +53,7 @@ class ProposalQueue:
         leadership: Leadership,
         durations: RequestDurations,
         slow: SlowRequests,
+        note_refusal: Callable[[Context, EtcdError], None],
         now_s: Callable[[], float],
         call_later: Callable[[float, Callable[[], None]], object],
     ) -> None:
@@ -62,6 +63,7 @@ class ProposalQueue:
         self._leadership = leadership
         self._durations = durations
         self._slow = slow
+        self._note_refusal = note_refusal
         self._now_s = now_s
         self._call_later = call_later
         self.admission = WriteAdmission()
@@ -187,10 +189,8 @@ class ProposalQueue:
             call = write.call
             if isinstance(outcome, bytes):
                 supervision.run(write.owner, call.reply, outcome)
-            elif isinstance(call, InnerCall):
-                supervision.run(write.owner, call.complete, outcome)
             else:
-                supervision.run(write.owner, call.fail, status_of(outcome))
+                supervision.run(write.owner, self._complete_with_error, call, outcome)
             if write.state is not WriteState.FAILED:
                 answered.append(write)
                 if write.since_s < slow_before_s:
@@ -200,6 +200,13 @@ class ProposalQueue:
         self._durations.written(answered, now_s)
         if self._queued.count:
             self.flush()
+
+    def _complete_with_error(self, call: Call, error: EtcdError) -> None:
+        self._note_refusal(call, error)
+        if isinstance(call, InnerCall):
+            call.complete(error)
+        else:
+            call.fail(status_of(error))
 
     def drop(self, request_ids: Sequence[RequestId], error: EtcdError, now_s: float) -> None:
         """Fail the writes that raft has rejected. Those that a change of leader has lost are queued again."""

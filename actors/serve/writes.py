@@ -24,6 +24,7 @@ from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from actcd.services.concurrency.inner import InnerCall
 from actcd.services.extension_routes import LED_TERM, ExtensionRoutes
 from actcd.services.interceptors.auth import refuse
+from actcd.services.interceptors.request_keys import key_of_write
 from actcd.services.pending_write import PendingWrite
 
 if TYPE_CHECKING:
@@ -122,7 +123,8 @@ class ServerWrites:
             refuse(call, refusal)
             return
         if as_caller and self._authenticator.rules.enabled:
-            self._authenticator.identify(call, partial(self._propose_as, call, tag, body), partial(refuse, call))
+            deny = partial(self._deny, call, tag, body)
+            self._authenticator.identify(call, partial(self._propose_as, call, tag, body), deny)
             return
         self._guard(call, tag, body, None)
 
@@ -158,20 +160,26 @@ class ServerWrites:
             return MemberBehind()
         return None
 
+    def _deny(self, call: Call, tag: bytes, body: bytes, error: EtcdError) -> None:
+        self._authenticator.note_refusal(call, error, key_of_write(tag, body))
+        refuse(call, error)
+
     def _refuse_growth(self, call: Call, *, raise_alarm: bool) -> None:
+        deny = partial(self._deny, call, b"", b"")
+
         def refuse_known(identity: AuthInfo) -> None:
             # Anonymous clients must not be able to raise the alarm, which blocks the writes of all others.
             try:
                 self._authenticator.rules.check_known(identity)
             except UserEmpty as error:
-                refuse(call, error)
+                deny(error)
                 return
             refuse(call, NoSpace())
             if raise_alarm and not self._alarm_proposed:
                 self._propose_alarm()
 
         if self._authenticator.rules.enabled:
-            self._authenticator.identify(call, refuse_known, partial(refuse, call))
+            self._authenticator.identify(call, refuse_known, deny)
         else:
             refuse_known(ANONYMOUS)
 
@@ -213,7 +221,7 @@ class ServerWrites:
 
     def _reject_anonymous(self, call: Call, tag: bytes, body: bytes) -> None:
         if self._authenticator.rules.enabled:
-            refuse(call, UserEmpty())
+            self._deny(call, tag, body, UserEmpty())
         else:
             self.propose(call, tag, body)  # auth was disabled through another member, which this one has learned now
 

@@ -60,21 +60,26 @@ def admit(
         then()
         return
 
-    refused = refused or partial(refuse, call)
+    def reject(error: EtcdError) -> None:
+        node.note_refusal(call, error)
+        if refused is None:
+            refuse(call, error)
+        else:
+            refused(error)
 
     def check_caller(identity: AuthInfo) -> None:
         try:
             check(node.auth, identity)
         except EtcdError as error:
-            refused(error)
+            reject(error)
         else:
             then()
 
-    node.identify(call, check_caller, refused)
+    node.identify(call, check_caller, reject)
 
 
-def admit_read(node: EtcdServer, call: Call, check: Check, then: Callable[[Call], None]) -> None:
-    """Run *then* with a call to answer, if the caller passes *check*.
+def admit_read(node: EtcdServer, call: Call, check: Check, then: Callable[[Call], None], key: bytes = b"") -> None:
+    """Run *then* with a call to answer, if the caller passes *check*.  *key* is for the log.
 
     If the auth rules change before the response, the call fails with AuthOldRevision instead.
     """
@@ -83,11 +88,17 @@ def admit_read(node: EtcdServer, call: Call, check: Check, then: Callable[[Call]
         try:
             check(node.auth, identity)
         except EtcdError as error:
-            call.fail(status_of(error))
+            deny(node, call, key, error)
         else:
             then(_RevisionCheckedCall(call, node, identity.revision))
 
-    node.identify(call, check_caller, partial(refuse, call))
+    node.identify(call, check_caller, partial(deny, node, call, key))
+
+
+def deny(node: EtcdServer, call: Call, key: bytes, error: EtcdError) -> None:
+    """Reject *call* with an *error* of authentication, and log that with the request's first *key*."""
+    node.note_refusal(call, error, key)
+    refuse(call, error)
 
 
 def refuse(call: Call, error: EtcdError) -> None:
@@ -266,6 +277,7 @@ class _CheckedStreamHandler(StreamHandler):
                 event(self._handler)
 
     def _refuse(self, error: EtcdError) -> None:
+        self._node.note_refusal(self._stream, error)
         self._refusal = without_traceback(error)
         self._finish_refused()
 

@@ -144,6 +144,7 @@ class KvService:
                 call,
                 lambda rules, identity: rules.check_key(identity, request.key, request.range_end, READ),
                 lambda admitted: self._answer_range(admitted, request),
+                request.key,
             )
         else:
             self._answer_range(call, request)
@@ -170,6 +171,7 @@ class KvService:
                 call,
                 lambda rules, identity: check_txn_permission(rules, identity, request, no_lease),
                 lambda admitted: self._answer_txn(admitted, request),
+                first_key(request) or b"",
             )
         else:
             self._answer_txn(call, request)

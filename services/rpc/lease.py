@@ -31,7 +31,7 @@ from actcd.proto.rpc_pb2 import (
 )
 from actcd.services.decode import decode, decode_entry, reencode
 from actcd.services.errors import status_of, undecodable_message
-from actcd.services.interceptors.auth import admit, refuse
+from actcd.services.interceptors.auth import admit, deny
 from actcd.services.lease_lists import encode_keys, encode_leases
 
 if TYPE_CHECKING:
@@ -124,7 +124,7 @@ class LeaseService:
                 node.queries.leased_keys(lambda keys: self._list(call, _check_all(rules, identity, keys)))
 
         if node.auth.enabled:
-            node.identify(call, with_identity, partial(refuse, call))
+            node.identify(call, with_identity, partial(deny, node, call, b""))
         else:
             self._list(call)
 
@@ -132,8 +132,12 @@ class LeaseService:
         """Reply with all leases.  The steps of *check* run first, and reject the call by raising an EtcdError."""
 
         def answer(header: bytes, expiries: dict[LeaseId, float], _view: View) -> Steps[bytes]:
-            for _ in check:
-                yield
+            try:
+                for _ in check:
+                    yield
+            except EtcdError as error:
+                self._node.note_refusal(call, error)
+                raise
             return (yield from encode_leases(header, expiries))
 
         def with_expiries(expiries: dict[LeaseId, float]) -> None:
@@ -216,6 +220,7 @@ class KeepAliveStream:
         self._node.queries.lease_keys(renewal.lease, with_keys)
 
     def _refuse(self, error: EtcdError) -> None:
+        self._node.note_refusal(self._stream, error)
         self._stream.finish(status_of(error))
 
     def _renew(self, renewal: _Renewal) -> None:

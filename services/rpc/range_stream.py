@@ -116,9 +116,14 @@ class RangeStream(ReadWaiter):
 
     def _judge(self) -> None:
         if self._node.auth.enabled:
-            self._node.identify(self._stream, self._admit, lambda error: self._finish(status_of(error)))
+            self._node.identify(self._stream, self._admit, self._refuse)
         else:
             self._begin()
+
+    def _refuse(self, error: EtcdError) -> None:
+        assert self._request is not None, "there is no request yet"
+        self._node.note_refusal(self._stream, error, self._request.key)
+        self._finish(status_of(error))
 
     def _admit(self, identity: AuthInfo) -> None:
         request = self._request
@@ -126,7 +131,7 @@ class RangeStream(ReadWaiter):
         try:
             self._node.auth.check_key(identity, request.key, request.range_end, READ)
         except EtcdError as error:
-            self._finish(status_of(error))
+            self._refuse(error)
         else:
             self._identity, self._judged = identity, True
             self._begin()

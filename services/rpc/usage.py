@@ -80,7 +80,7 @@ class DiskUsageStream:
             self.fail(undecodable_message(error))
             return
         if self._node.auth.enabled:
-            self._node.identify(self._stream, partial(self._admit, request), lambda error: self.fail(status_of(error)))
+            self._node.identify(self._stream, partial(self._admit, request), partial(self._refuse, request))
         else:
             self._begin(request)
 
@@ -102,11 +102,15 @@ class DiskUsageStream:
         self.done = True
         self._stream.finish(status)
 
+    def _refuse(self, request: DiskUsageRequest, error: EtcdError) -> None:
+        self._node.note_refusal(self._stream, error, request.prefix)
+        self.fail(status_of(error))
+
     def _admit(self, request: DiskUsageRequest, identity: AuthInfo) -> None:
         try:
             self._node.auth.check_key(identity, *prefix_range(request.prefix), READ)
         except EtcdError as error:
-            self.fail(status_of(error))
+            self._refuse(request, error)
         else:
             self._begin(request)
 

@@ -77,7 +77,7 @@ class WatchStream:
             self._node.identify(
                 self._stream,
                 partial(self._judge, message, request.create_request),
-                partial(self._end_judging, message, ANONYMOUS),
+                partial(self._refuse, message, request.create_request, ANONYMOUS),
             )
         self._is_forwarding = False
 
@@ -86,9 +86,13 @@ class WatchStream:
         try:
             self._node.auth.check_key(identity, create.key or b"\x00", create.range_end, READ)
         except EtcdError as error:
-            self._end_judging(message, identity, error)
+            self._refuse(message, create, identity, error)
         else:
             self._end_judging(message, identity, None)
+
+    def _refuse(self, message: bytes, create: WatchCreateRequest, identity: AuthInfo, error: EtcdError) -> None:
+        self._node.note_refusal(self._stream, error, create.key)
+        self._end_judging(message, identity, error)
 
     def _end_judging(self, message: bytes, identity: AuthInfo, refusal: EtcdError | None) -> None:
         self._judging = False

@@ -150,6 +150,11 @@ class JwtTokenProvider(StatelessTokenProvider):
         return claims.identity if claims.not_before_s <= self._wall_s() < claims.end_s else None
 
     @override
+    def expired_user(self, token: str) -> str | None:
+        claims = self._known.get(token)
+        return claims.identity.user if claims is not None and claims.end_s <= self._wall_s() else None
+
+    @override
     def tick(self, now_s: float) -> None:
         keys = self._changed_keys()
         if keys is not None:

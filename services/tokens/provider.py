@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Protocol
 
 from actcd.core.auth.rules import AuthInfo, AuthRules
-from actcd.core.auth.tokens import LETTERS, WORD_LENGTH, SimpleTokens, index_of
+from actcd.core.auth.tokens import LETTERS, WORD_LENGTH, SimpleTokens, index_of, is_well_formed
 from actcd.core.errors import AuthFailed
 from actcd.override import override
 
@@ -39,6 +39,9 @@ class TokenProvider(Protocol):
 
     def identify(self, token: str, rules: AuthRules, now_s: float) -> AuthInfo | None:
         """Return the identity of *token*; None if it is invalid."""
+
+    def expired_user(self, token: str) -> str | None:
+        """For a *token* that `identify` has rejected: its user, or "" if unknown.  None if expiry is not the cause."""
 
     def take(self, event: TokenEvent, now_s: float) -> None:
         """Apply a change of the tokens by the log."""
@@ -80,6 +83,10 @@ class SimpleTokenProvider(TokenProvider):
         return None if user is None else AuthInfo(user, rules.revision)
 
     @override
+    def expired_user(self, token: str) -> str | None:
+        return "" if is_well_formed(token) else None  # a token leaves no trace after its expiry, or a restart
+
+    @override
     def take(self, event: TokenEvent, now_s: float) -> None:
         self._tokens.take(event, now_s)
 
@@ -106,6 +113,10 @@ class StatelessTokenProvider(TokenProvider):
     @override
     def ready_at(self, token: str) -> int:
         return 0
+
+    @override
+    def expired_user(self, token: str) -> str | None:
+        return None
 
     @override
     def take(self, event: TokenEvent, now_s: float) -> None:

@@ -29,7 +29,7 @@ class Member:
         self.raft, leadership = FakeMailbox(), Leadership(1, 1.0)
         leadership.notice(1, 0.0)
         durations, slow = RequestDurations(float, print), SlowRequests(structlog.get_logger(), float, 999)
-        self.queue = ProposalQueue(self.raft, None, leadership, durations, slow, lambda: self.now_s, None)
+        self.queue = ProposalQueue(self.raft, None, leadership, durations, slow, print, lambda: self.now_s, None)
         self.queue.follow_leader()
         self.calls, self.syncing, self.committed, self.applied = [], [], deque(), []
         self.is_applying = True

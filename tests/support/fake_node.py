@@ -112,6 +112,7 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         self.identity: AuthInfo | EtcdError | None = ANONYMOUS
         """The identity of the caller; None while it is unknown (see tell_identity)."""
         self.unidentified: list[tuple[Callable[[AuthInfo], None], Callable[[EtcdError], None]]] = []
+        self.refusals: list[EtcdError] = []
         self.passwords = Passwords(4, 1, bytes, structlog.get_logger())
         self.flight = InFlight((), 0, 0.0, ())
         self.slow: list[SlowRequest] = []
@@ -176,6 +177,9 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
             refuse(self.identity)
         else:
             then(self.identity)
+
+    def note_refusal(self, context: Context, error: EtcdError, key: bytes = b"") -> None:
+        self.refusals.append(error)
 
     def tell_identity(self, identity: AuthInfo) -> None:
         """Identify the caller of all waiting calls."""

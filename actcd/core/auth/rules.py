@@ -119,11 +119,11 @@ class AuthRules:
             raise AuthOldRevision
         user = self.users.get(identity.user)
         if user is None:
-            raise PermissionDenied
+            raise PermissionDenied(key)
         if ROOT_ROLE in user.roles:
             return
         if not self._ranges_of(user)[access].covers(key, range_end):
-            raise PermissionDenied
+            raise PermissionDenied(key)
 
     def check_keys(self, identity: AuthInfo, keys: Iterable[bytes], access: int) -> None:
         """Require permission for *access* to each of *keys*. Raises the errors of check_key.

@@ -50,6 +50,11 @@ def index_of(token: str) -> int | None:
     return int(digits) + 1
 
 
+def is_well_formed(token: str) -> bool:
+    """Whether a member may have issued *token*."""
+    return token.find(".") == WORD_LENGTH and index_of(token) is not None
+
+
 def _from_older_form(token: str) -> str:
     index = index_of(token)
     return "" if index is None else token_of(token.partition(".")[0], index - 1)

@@ -44,8 +44,11 @@ RATES: Final = {
     "login-failed": Rate(20, 1.0, ("remote",)),
     "member-paused": Rate(3, 10.0),
     "read-index-slow": Rate(3, 10.0),
+    "request-denied": Rate(5, 10.0, ("user", "remote")),
     "tls-client-rejected": Rate(1, 60.0, ("remote_addr", "reason")),
     "tls-peer-rejected": Rate(1, 60.0, ("remote_addr", "reason")),
+    "token-expired": Rate(5, 10.0, ("user", "remote")),
+    "token-invalid": Rate(5, 10.0, ("user", "remote")),
 }
 
 
