@@ -40,6 +40,7 @@ from actcd.daemon.process.ticker import Ticker
 from actcd.daemon.process.tracing import NoTracing, start_tracing
 from actcd.daemon.running_member import RunningMember
 from actcd.daemon.tls.expiries import expiries
+from actcd.daemon.tls.expiry_warnings import warn_of_expiries
 from actcd.daemon.tls.load import load_member_tls
 from actcd.daemon.tls.self_signed import SelfSignedError
 from actcd.daemon.wiring.environment import DiskEnv, Environment, Listeners
@@ -213,9 +214,7 @@ def load_credentials(config: Config, clock: Clock, logger: structlog.stdlib.Boun
     new_token_provider(config.auth, clock, SystemRandom(), logger)
     root_hash = root_password_hash(config, logger)
     tls = load_member_tls(config, logger)
-    for each in expiries(tls):  # this also loads a library now, and not on the loop
-        if not each.since_s <= clock.wall_s() <= each.until_s:
-            logger.warning("a certificate has expired or is not valid yet", setting=each.setting)
+    warn_of_expiries(expiries(tls), clock.wall_s(), logger)  # this also loads a library now, and not on the loop
     return tls, root_hash
 
 

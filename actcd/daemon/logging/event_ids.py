@@ -205,6 +205,7 @@ MESSAGES: Final = {
     "systemd-ready-failed": "failed to notify systemd for readiness",
     "systemd-stop-failed": "failed to notify systemd of the stop",
     "thread-crashed": "a thread has ended with an exception",
+    "tls-certificate-expiring": "a certificate expires soon",
     "tls-certificate-invalid": "a certificate has expired or is not valid yet",
     "tls-certificate-unusable": "a TLS file has a certificate that handshakes reject",
     "tls-client-rejected": "rejected connection on client endpoint",

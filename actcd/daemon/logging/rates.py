@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 SUBJECTS_MAX: Final = 100
 """Subjects of one event that have a rate of their own at a time. All further ones share one."""
 
+_DAY_S: Final = 86_400.0
 _ADDRESS_FIELDS: Final = frozenset(("remote", "remote_addr", "peer"))
 
 
@@ -45,6 +46,8 @@ RATES: Final = {
     "member-paused": Rate(3, 10.0),
     "read-index-slow": Rate(3, 10.0),
     "request-denied": Rate(5, 10.0, ("user", "remote")),
+    "tls-certificate-expiring": Rate(1, _DAY_S, ("setting", "not_after")),
+    "tls-certificate-invalid": Rate(1, _DAY_S, ("setting", "not_after")),
     "tls-client-rejected": Rate(1, 60.0, ("remote_addr", "reason")),
     "tls-peer-rejected": Rate(1, 60.0, ("remote_addr", "reason")),
     "token-expired": Rate(5, 10.0, ("user", "remote")),

@@ -12,6 +12,7 @@ from actcd.actors.serve.options import ActorRefs
 from actcd.actors.usage.actor import UsageActor
 from actcd.daemon.logging.logger import peer_names, write_notes
 from actcd.daemon.reload import RefusalGauge
+from actcd.daemon.tls.expiry_warnings import CertificateActor
 from actcd.daemon.unit_status import UnitStatus
 from actcd.daemon.wiring.clients import spawn_listeners
 from actcd.daemon.wiring.cluster import make_checks, spawn_cluster, spawn_initial_root, spawn_maintenance, spawn_seat
@@ -86,6 +87,10 @@ def assemble(
         return [*env.samples(), refused.sample(), *(sample for each in env.certificates() for sample in each.samples())]
 
     metrics = wiring.spawn(MetricsActor, own=own_samples, clock=env.clock)
+    if env.certificates():
+        wiring.spawn(
+            CertificateActor, certificates=env.certificates, clock=env.clock, logger=env.log_of("certificates")
+        )
     hosted = ExtensionHost(wiring)
     if env.seat is not None:
         spawn_seat(wiring, storage, cluster, space, hosted, env.seat)

@@ -51,6 +51,8 @@ _SIGNATURES: Final = frozenset(
 )
 """Signatures that Go verifies.  SHA-1 and MD5 are broken."""
 
+_NAME_LENGTH_MAX: Final = 200
+"""The longest subject that a reason quotes."""
 _KNOWN: Final = frozenset(
     (
         ExtensionOID.KEY_USAGE,
@@ -232,7 +234,7 @@ class _Search:
                 return False
             _check(parent, begun, self._now, is_intermediate=is_intermediate)
         except Rejected as error:
-            name, reason = parent.subject_name.rfc4514_string()[:200], str(error).removeprefix("x509: ")
+            name, reason = parent.subject_name.rfc4514_string()[:_NAME_LENGTH_MAX], str(error).removeprefix("x509: ")
             self.obstacle = self.obstacle or f"x509: the issuer {name!r} is not accepted: {reason}"
             return False
         return True
@@ -248,7 +250,9 @@ def _check(
     if not certificate.since <= now.replace(microsecond=0) <= certificate.until:
         side = "after" if now > certificate.until else "before"
         bound = certificate.until if now > certificate.until else certificate.since
-        text = f"current time {now:%Y-%m-%dT%H:%M:%SZ} is {side} {bound:%Y-%m-%dT%H:%M:%SZ}"
+        name = certificate.subject_name.rfc4514_string()[:_NAME_LENGTH_MAX]
+        # Unlike Go's text, it lacks the current time, so that the log recognizes a repetition.
+        text = f"current time is {side} {bound:%Y-%m-%dT%H:%M:%SZ} for {name!r}"
         raise Rejected(f"x509: certificate has expired or is not yet valid: {text}", "expired")
     constraints = certificate.value(ExtensionOID.BASIC_CONSTRAINTS)
     if is_intermediate and not (constraints is not None and constraints.ca):

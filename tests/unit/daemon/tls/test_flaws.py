@@ -1,7 +1,6 @@
 """`check-config` and a start name the member's own certificates that handshakes would reject. The start succeeds."""
 
 import json
-import re
 import ssl
 
 import pytest
@@ -65,8 +64,7 @@ def test_a_certificate_that_peers_reject_fails_the_check_but_not_the_start(tmp_p
     path = configure(tmp_path, made)
     _, [warning] = started(path)
     assert reason in warning
-    [(level, text)], now = checked(path), re.compile(r"current time \S+")
-    assert (level, now.sub("", text)) == ("error", now.sub("", f"{tmp_path}/cert-file: {warning}"))
+    assert checked(path) == [("error", f"{tmp_path}/cert-file: {warning}")]
     assert [level for level, _ in checked(configure(tmp_path, made, names="a"))] == ["warning"]
 
 
