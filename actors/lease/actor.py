@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING, assert_never, final
 
 from actcd.actors.lease.counters import LeaseCounters
 from actcd.actors.lease.etcd_members import EtcdMembers
+from actcd.actors.lease.expiry_log import NAMED_MAX, ExpiredLease, ExpiredLeases, log_expired
 from actcd.actors.lease.forwarding import QUESTIONS, RENEWALS, Forwarding, put_off
-from actcd.actors.messages.apply import ObserveAuth, ObserveLeases, ObserveOutcomes, ReportApplied
+from actcd.actors.messages.apply import LocalQuery, ObserveAuth, ObserveLeases, ObserveOutcomes, ReportApplied
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive, LeaseMessage, ListLeases, TimeToLive, Withdraw
 from actcd.actors.messages.metrics import Collect, Collected
@@ -176,6 +177,8 @@ class LeaseActor(NodeActor[LeaseMessage]):
                     self._end_clearing(lease, self._lessor.ttl_s(lease) or 0)
             case TimeToLive():
                 self._answer_times(message)
+            case Reply() if isinstance(message.outcome, ExpiredLeases):
+                log_expired(self._logger, message.outcome)
             case Reply():
                 assert self._forwarding is not None
                 self._forwarding.take_reply(message, self._awake_s())
@@ -416,7 +419,8 @@ class LeaseActor(NodeActor[LeaseMessage]):
         expired = self._lessor.expired(now_s, REVOKES_PER_CHECK_MAX)
         if not expired:
             return
-        self._logger.info("leases expired", count=len(expired))
+        first = tuple(ExpiredLease(lease, self._lessor.ttl_s(lease) or 0) for lease in expired[:NAMED_MAX])
+        self._apply.tell(LocalQuery(next(self._tokens), ExpiredLeases(len(expired), first), self.actor_ref))
         self._counters.expired += len(expired)
         header = RequestHeader()
         if self._rules.enabled:  # a lease may have keys of any user
