@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import count
 from typing import TYPE_CHECKING, Final, assert_never
+from urllib.parse import quote
 
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher
 from actcd.actors.extensions.instances import Extension, Instance
@@ -29,6 +30,7 @@ from actcd.actors.messages.serve import FromExtensions
 from actcd.actors.runtime.address import Delivery
 from actcd.core.extension_life_cycle import START_SLOW_S, State
 from actcd.services.extension_routes import AUTHOR, LED_TERM
+from actcd.services.interceptors.slow_requests import EXTENSION_NAME
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -213,7 +215,9 @@ class InstanceKeeper:
 
     def _begin(self, extension: Extension, led_term: int) -> Instance:
         number, kind = next(self._instance_numbers), extension.kind
-        metadata = {AUTHOR: str(extension.number), **({LED_TERM: str(led_term)} if led_term else {})}
+        metadata = {AUTHOR: str(extension.number), EXTENSION_NAME: quote(extension.name)}
+        if led_term:
+            metadata[LED_TERM] = str(led_term)
         node = NodeApi(kind.info, number, self._supervisor, metadata)
         instance = extension.instance = Instance(number, ExtensionDispatcher(kind, node, number, self._supervisor))
         extension.cycle.begin(led_term, self._clock.monotonic_s())

@@ -243,6 +243,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             self.writes.guards = write_guards.WriteGuards(self, self._extensions, self._logger)
         additions = self._routing.additions.updated(message.additions, self._extensions, self._clock)
         self.queries.additions = additions
+        self._slow.is_inside = additions.is_inside
         self.writes.set_extensions(additions)
         self._routing.set_additions(additions)
         self._engine.forget_routes()

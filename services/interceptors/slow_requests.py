@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from urllib.parse import unquote
 
+from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.interceptors.request_stringer import entry_to_string, request_to_string
 
 if TYPE_CHECKING:
@@ -22,6 +24,8 @@ LINES_MAX: Final = 10
 """Slow requests that are logged individually in PERIOD_S; the others are only counted."""
 
 PERIOD_S: Final = 10.0
+EXTENSION_NAME: Final = "actcd-extension-name"
+"""Metadata of an extension's calls: its percent-encoded name."""
 KEPT_MAX: Final = 100
 """Number of the newest slow requests that are kept."""
 
@@ -51,6 +55,8 @@ class SlowRequests:
         Callers check the threshold first, because few requests are slow.  *tell* is called for each slow request.
         """
         self.threshold_s = threshold_s
+        self.is_inside = False
+        """Whether the listener is the one that extensions call.  Elsewhere, a client could pose as one."""
         self._log = log
         self._wall_s = wall_s
         self._on_slow_request = tell
@@ -65,6 +71,8 @@ class SlowRequests:
 
         *request* may be the bytes proposed to raft.
         """
+        if self.is_inside and _is_poll(call, request):
+            return
         method, peer = call.method, call.peer
         took_s = round(took_s, 3)
         slow = SlowRequest(self._wall_s(), method, peer, took_s)
@@ -79,6 +87,7 @@ class SlowRequests:
                 "request stats",
                 method=method,
                 peer=peer,
+                **self._author_of(call),
                 took_s=took_s,
                 request=entry_to_string(request) if isinstance(request, bytes) else request_to_string(request),
                 request_bytes=len(request) if isinstance(request, bytes) else request.ByteSize(),
@@ -87,6 +96,10 @@ class SlowRequests:
         else:
             self._not_logged[method] += 1
             self._longest_s = max(self._longest_s, took_s)
+
+    def _author_of(self, call: Call) -> dict[str, str]:
+        names = call.metadata.get(EXTENSION_NAME) if self.is_inside else None
+        return {"extension": unquote(names[0])} if names else {}
 
     def note_read_index(self, waited_s: float, retry_s: float) -> None:
         """Log that the leader has not confirmed a round of linearizable reads yet."""
@@ -108,3 +121,13 @@ class SlowRequests:
             )
         self._lines, self._longest_s = 0, 0.0
         self._not_logged.clear()
+
+
+def _is_poll(call: Call, request: Message | bytes) -> bool:
+    """Whether it asks only for the revision of the store or of auth, as the archive does all the time.
+
+    Such a request is never the cause of a delay.
+    """
+    if isinstance(request, RangeRequest):
+        return request.key == b"\0" and not request.range_end
+    return call.method == "/etcdserverpb.Auth/AuthStatus"

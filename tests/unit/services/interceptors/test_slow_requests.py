@@ -7,7 +7,7 @@ import structlog
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.raft_internal_pb2 import InternalAuthenticateRequest, InternalRaftRequest, RequestHeader
 from actcd.services.interceptors.request_stringer import CHARACTERS_MAX, entry_to_string, request_to_string
-from actcd.services.interceptors.slow_requests import KEPT_MAX, LINES_MAX, PERIOD_S, SlowRequests
+from actcd.services.interceptors.slow_requests import EXTENSION_NAME, KEPT_MAX, LINES_MAX, PERIOD_S, SlowRequests
 from tests.support.fakes import FakeCall, FakeClock
 
 
@@ -79,3 +79,16 @@ def test_later_requests_are_logged_one_by_one_again() -> None:
             slow.note(Of("/KV/Put"), 0.5, now_s, b"", 0)
         slow.tick(200.0)
     assert [line["event"] for line in lines] == ["request stats"] * 3
+
+
+def test_an_extension_is_named_and_its_polls_are_left_out_but_a_client_cannot_pose_as_one() -> None:
+    read = Of("/etcdserverpb.KV/Range")
+    read.metadata = {EXTENSION_NAME: ["Caf%C3%A9"]}
+    for is_inside, expected in ((True, ["Café"]), (False, [None] * 3)):
+        with structlog.testing.capture_logs() as lines:
+            slow = SlowRequests(structlog.get_logger(), FakeClock().wall_s)
+            slow.is_inside = is_inside
+            slow.note(Of("/etcdserverpb.Auth/AuthStatus"), 0.5, 1.0, b"", 0)
+            slow.note(read, 0.5, 1.0, pb.RangeRequest(key=b"\0"), 0)
+            slow.note(read, 0.5, 1.0, pb.RangeRequest(key=b"\0", range_end=b"\0"), 0)
+        assert [line.get("extension") for line in lines] == expected
