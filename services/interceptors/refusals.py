@@ -37,5 +37,11 @@ def log_refusal(
         log.info("a client has to log in again", **fields)
     elif isinstance(error, InvalidAuthToken):
         log.warning("invalid auth token", **fields)
-    elif key != HEALTH_KEY or method not in _PROBES:
+    elif not _is_probe(user, method, key):
         log.warning("denied a request", **fields)
+
+
+def _is_probe(user: str, method: str, key: bytes) -> bool:
+    if method not in _PROBES:
+        return False
+    return key == HEALTH_KEY if user else key.endswith(HEALTH_KEY)  # a proxy prepends its namespace

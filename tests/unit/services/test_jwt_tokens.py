@@ -107,6 +107,13 @@ def test_a_token_is_valid_on_every_member_with_the_key(algorithm: str) -> None:
             reader.tokens.sign("joe", 7)
 
 
+def test_only_a_token_with_the_right_signature_counts_as_expired() -> None:
+    made, claims = scheme(), {"username": "joe", "revision": 7, "exp": NOW_S - 1}
+    early = claims | {"nbf": NOW_S + 1, "exp": NOW_S + 2}
+    for token, user in ((signed(claims), "joe"), (signed(claims, SECRET * 2), None), (signed(early), None)):
+        assert (made.identify(token), made.tokens.expired_user(token)) == (None, user)
+
+
 def test_the_claims_are_etcds() -> None:
     """Members of etcd and its clients read them."""
     claims = jwt.decode(scheme().tokens.sign("joe", 7), options={"verify_signature": False})

@@ -64,6 +64,7 @@ def is_admitted(name, identity):
         routes.unary[path](call, payload)
     else:
         routes.streams[path](call).on_message(payload)
+    assert len(node.refusals) == (call.status in REFUSALS), "each refusal is logged once"
     return call.status not in REFUSALS
 
 
