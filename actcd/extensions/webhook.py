@@ -191,7 +191,7 @@ class WebhookActor(ExtensionActor):
                 revision=sent.data["revision"],
                 count=len(skipped),
                 keys=keys,
-                status=status,
+                status=str(status),
             )
 
 

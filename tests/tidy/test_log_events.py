@@ -135,3 +135,15 @@ def test_the_document_has_every_rate() -> None:
         for event in re.findall(r"`(.+?)`", events)
     }
     assert rates == RATES
+
+
+def test_only_released_events_have_other_names_for_a_client() -> None:
+    """New events call its address `remote`, and its user `user`."""
+    others = {"peer", "remote_addr", "client", "client_address", "user_name", "username", "by"}
+    rows = re.findall(r"^\| (.+?) \| [a-z]+ (?:`(.+?)` )?\|(.*?)\|", DOCUMENT.read_text(), re.MULTILINE)
+    found = {event or message for message, event, fields in rows if others & set(re.findall(r"\w+", fields))}
+    assert found == {
+        *("auth-changed", "login-failed", "user-password-empty"),
+        *("connection-ended", "peer-message-refused", "request-slow", "tls-client-rejected", "tls-peer-rejected"),
+        *("call answered", "stream opened"),
+    }

@@ -38,7 +38,7 @@ def raise_limit(logger: structlog.stdlib.BoundLogger) -> None:
     raise_limit_fully()
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     if limit != resource.RLIM_INFINITY and limit <= 2 * RESERVED_MIN:
-        logger.warning("the limit of open files is low, so few clients can connect", limit=limit)
+        logger.warning("the limit of open files is low, so few clients can connect", limit=str(limit))
 
 
 def raise_limit_to(wanted: int) -> None:
