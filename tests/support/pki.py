@@ -66,6 +66,7 @@ class Authority:
         dns: tuple[str, ...] = ("localhost",),
         addresses: tuple[str, ...] = ("127.0.0.1",),
         valid: bool = True,
+        left: dt.timedelta = DAY,
         key_id: bool = True,
         for_encipherment: bool = False,
     ) -> Issued:
@@ -83,7 +84,7 @@ class Authority:
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)] if common_name else [])
         alternatives: list[x509.GeneralName] = [x509.DNSName(each) for each in dns]
         alternatives += [x509.IPAddress(ipaddress.ip_address(each)) for each in addresses]
-        builder = _builder(subject, self._name, key, -2 * DAY, DAY if valid else -DAY)
+        builder = _builder(subject, self._name, key, -2 * DAY, left if valid else -DAY)
         builder = builder.add_extension(x509.ExtendedKeyUsage(BOTH), critical=False)
         if for_encipherment:
             usages = [usage in {"key_encipherment", "data_encipherment"} for usage in KEY_USAGES]
