@@ -16,7 +16,8 @@ REFUSALS: Final = (PermissionDenied, UserEmpty, UserNotFound, InvalidAuthToken, 
 
 HEALTH_KEY: Final = b"health"
 """`endpoint health` and the proxy read this key, and count a denial as a sign of health."""
-_PROBES: Final = frozenset(("/etcdserverpb.KV/Range", "/etcdserverpb.Watch/Watch"))
+_STATUS: Final = "/etcdserverpb.Maintenance/Status"
+_READS: Final = frozenset(("/etcdserverpb.KV/Range", "/etcdserverpb.Watch/Watch"))
 
 
 def log_refusal(
@@ -42,6 +43,9 @@ def log_refusal(
 
 
 def _is_probe(user: str, method: str, key: bytes) -> bool:
-    if method not in _PROBES:
+    """Whether the sender of a request expects its denial."""
+    if method == _STATUS:
+        return True  # the proxy asks each member for its version, without a token
+    if method not in _READS:
         return False
     return key == HEALTH_KEY if user else key.endswith(HEALTH_KEY)  # a proxy prepends its namespace
