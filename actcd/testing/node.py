@@ -474,4 +474,4 @@ class Node(embed.Node):
         def stream(output: str, rotation: Rotation | None) -> LogStream:
             return log if output == LOG_TO_MEMORY else open_stream(output, rotation)
 
-        return make_logger(settings, stream)
+        return make_logger(settings, stream, unlimited={"extension-handler-failed"})  # check_extensions needs each

@@ -17,7 +17,7 @@ import threading
 import time
 import traceback
 from collections import deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from datetime import datetime
 from pathlib import Path
@@ -113,10 +113,11 @@ def make_logger(
     settings: Logging,
     stream_factory: Callable[[str, Rotation | None], LogStream] = open_stream,
     clock: Callable[[], datetime] = now,
+    unlimited: Container[str] = (),
 ) -> structlog.stdlib.BoundLogger:
     """Return the logger for *settings*.  Raises OSError if an output cannot be opened.
 
-    It can be used from any thread.
+    It can be used from any thread.  The events in *unlimited* are exempt from their rates.
     """
     silent = "/dev/null" in settings.log_outputs  # as in etcd, it disables the other outputs, too
     rotation = parse_rotation(settings.log_rotation_config_json) if settings.enable_log_rotation else None
@@ -126,7 +127,7 @@ def make_logger(
     newest = _Newest(clock)
     names = PeerNames()
     processors: list[structlog.typing.Processor] = [
-        RateLimit(time.monotonic),
+        RateLimit(time.monotonic, unlimited),
         structlog.stdlib.PositionalArgumentsFormatter(),
         names,
         _Shape(clock),

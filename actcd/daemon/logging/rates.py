@@ -12,7 +12,7 @@ from actcd.core.usage.load import host_of
 from actcd.daemon.logging.event_ids import MESSAGES
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Container
 
     from structlog.typing import EventDict
 
@@ -58,10 +58,12 @@ RATES: Final = {
 class RateLimit:
     """Drops lines beyond their rate. The subject's next line has their number as `skipped`. For any thread."""
 
-    def __init__(self, now_s: Callable[[], float]) -> None:
+    def __init__(self, now_s: Callable[[], float], unlimited: Container[str] = ()) -> None:
         self._now_s = now_s
         self._lock = threading.Lock()
-        self._by_message = {MESSAGES[event]: _EventLimit(rate) for event, rate in RATES.items()}
+        self._by_message = {
+            MESSAGES[event]: _EventLimit(rate) for event, rate in RATES.items() if event not in unlimited
+        }
 
     def __call__(self, _logger: object, _method: str, call: EventDict) -> EventDict:
         if (limit := self._by_message.get(str(call.get("event")))) is not None:

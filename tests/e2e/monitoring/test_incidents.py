@@ -16,7 +16,7 @@ from http.client import HTTPSConnection
 import pytest
 import structlog
 
-from actcd import Client, Node
+from actcd import Client, Node, testing
 from actcd.client import EtcdError
 from actcd.daemon.logging.rates import RATES
 from actcd.proto import rpc_pb2 as pb
@@ -260,3 +260,15 @@ def test_an_embedded_node_leaves_the_logging_of_its_program_alone():
     before = state()
     with Node():
         assert state() == before
+
+
+def test_a_node_for_tests_reports_failures_beyond_the_rate():
+    with (
+        testing.Node(extensions=[{"actor": f"{__package__}.careless:Careless"}]) as node,
+        Client(node.endpoint) as client,
+    ):
+        for _ in range(2 * RATES["extension-handler-failed"].burst):
+            with pytest.raises(EtcdError):
+                client.put("/guarded/a", "")
+            with pytest.raises(testing.ExtensionError):
+                node.check_extensions()
