@@ -29,6 +29,28 @@ class Denied(ObjectsError):
     """The credentials or the bucket's rules do not permit this request."""
 
 
+class Busy(ObjectsError):
+    """The server throttles requests, or reports a failure of its own."""
+
+
+class Disconnected(ObjectsError):
+    """The connection was refused, or ended without a complete response."""
+
+
+class Unreadable(ArchiveError):
+    """An object exists, but its contents cannot be read. That should fail only those who need them."""
+
+
+class ColdObject(Unreadable, ObjectsError):
+    """An object is in a storage class such as Glacier, from which the bucket has to retrieve it first."""
+
+    @classmethod
+    def of(cls, url: str, *paths: str) -> ColdObject:
+        """Return the error that names these objects."""
+        verb, them = ("is", "it") if len(paths) == 1 else ("are", "them")
+        return cls(f"{url}: {', '.join(paths)} {verb} in cold storage: have the bucket retrieve {them} first")
+
+
 class MissingKey(ArchiveError):
     """A segment is encrypted, and the reader has no matching secret key."""
 
@@ -37,7 +59,7 @@ class MissingPackages(ArchiveError):
     """The packages of the extra ``archive`` are not installed."""
 
 
-class DamagedSegment(ArchiveError):
+class DamagedSegment(Unreadable):
     """A segment is not as it was written: it is cut off, or a checksum does not match."""
 
 

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.archive.buckets.objects import open_objects
 from actcd.archive.errors import ArchiveError
-from actcd.archive.format.catalog import Catalog
 from actcd.archive.timelines.lineage import candidates, choice_needed, lines_of
+from actcd.archive.timelines.recent import list_recent
 from actcd.archive.writing.takeover import predecessor_in
+from actcd.client.log import warn_once
 from actcd.extension import FoundingRefused
 
 if TYPE_CHECKING:
@@ -36,8 +37,8 @@ def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -
     words = ["cluster", "restore", url] if founding.follows_list else ["archive", "restore", url, *flags]
     command = shlex.join(["actcd", *words])
     try:
-        objects = open_objects(url)
-        catalog = Catalog.of(objects.list())
+        objects = open_objects(url, on_wait=lambda text: founding.logger.info("waiting for the archive", reason=text))
+        catalog = list_recent(objects)
         if all(timeline.last_revision <= 1 and not timeline.auth for timeline in catalog.timelines):
             return
         lines = lines_of(objects, catalog)
@@ -80,7 +81,7 @@ def archived_cluster(url: str, cluster_ids: Sequence[int], given_up: Callable[[]
         time.sleep(length_s)
 
     try:
-        return predecessor_in(open_objects(url), cluster_ids, sleep)
+        return predecessor_in(open_objects(url, on_wait=warn_once), cluster_ids, sleep)
     except ArchiveError as error:
         raise FoundingRefused(f"{error}. If the archive refuses the new cluster, run `actcd archive adopt`") from error
 

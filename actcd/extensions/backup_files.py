@@ -10,13 +10,13 @@ import re
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.core.backup_ages import counted_ages
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
 
 _TIME = "%Y%m%dT%H%M%SZ"
-_PAUSE_INTERVALS_MAX = 2
-"""The time between two backups counts as at most this many intervals, in case the clock was set ahead."""
 
 PART = ".part"
 
@@ -59,16 +59,12 @@ def expendable(
 ) -> list[Backup]:
     """Return the *earlier* backups that can be deleted now that *newest* exists, oldest first.
 
-    These are all except for the last *keep_count*, and those older than *keep_days* (0: no limit).  The age is the sum
-    of the times between backups, each of which counts as at most _PAUSE_INTERVALS_MAX times *every_s*.
+    These are all except for the last *keep_count*, and those older than *keep_days* (0: no limit).
     """
     ordered = sorted(earlier, key=lambda each: _order(each, newest), reverse=True)
-    pause_s_max = _PAUSE_INTERVALS_MAX * every_s
-    age_s, later_s = 0.0, newest.taken_s
+    ages_s = counted_ages((each.taken_s for each in ordered), newest.taken_s, every_s)
     found = []
-    for count, each in enumerate(ordered, 1):
-        age_s += min(max(later_s - each.taken_s, 0.0), pause_s_max)
-        later_s = each.taken_s
+    for count, (each, age_s) in enumerate(zip(ordered, ages_s, strict=True), 1):
         if (keep_count and count >= keep_count) or (keep_days and age_s > keep_days * 86_400):
             found.append(each)
     return found[::-1]

@@ -78,12 +78,15 @@ class S3Server:
             )
         wait_for(self._answers, READY_S, "the S3 server stores objects")
 
-    def _answers(self) -> bool:
+    @property
+    def options(self) -> dict[str, str]:
         names = {f"aws_{each}" for each in ("endpoint", "access_key_id", "secret_access_key", "region")}
-        options = {name.lower(): value for name, value in self.environment.items() if name.lower() in names}
+        return {name.lower(): value for name, value in self.environment.items() if name.lower() in names}
+
+    def _answers(self) -> bool:
         try:
             for bucket in BUCKETS:  # the first object creates it
-                open_objects(f"s3://{bucket}/", options=options).put("ready", b"")
+                open_objects(f"s3://{bucket}/", options=self.options).put("ready", b"")
         except ArchiveError:
             return False
         return True

@@ -19,6 +19,8 @@ from itertools import count, islice
 from typing import NamedTuple
 
 from tests.sim import catch_up, cluster, mutants
+from tests.sim.archive import costs
+from tests.sim.archive.rules import SimulationWithRules
 from tests.sim.archive.simulation import Simulation
 from tests.sim.overload import run as overload
 from tests.sim.proxy import run as proxy
@@ -72,9 +74,11 @@ def run_catch_up(seed, _lines_max, _plant):
 
 def run_archive(seed, lines_max, _plant):
     """This simulation prints its events itself, and fails by assertions."""
-    simulation = Simulation(seed, is_verbose=lines_max is None)
-    simulation.run()
-    return Outcome("", f"{simulation.now_s:.0f} virtual seconds", [])
+    simulations = [kind(seed, is_verbose=lines_max is None) for kind in (Simulation, SimulationWithRules)]
+    for simulation in simulations:
+        simulation.run()
+    costs.run(seed)
+    return Outcome("", f"{sum(each.now_s for each in simulations):.0f} virtual seconds", [])
 
 
 def run_proxy(seed, lines_max, _plant):

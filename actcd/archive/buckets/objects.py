@@ -7,20 +7,32 @@ and not synced.
 
 from __future__ import annotations
 
+import heapq
 import os
 import re
 import shutil
 from abc import ABC, abstractmethod
 from contextlib import contextmanager, suppress
 from datetime import timedelta
+from functools import partial
 from io import BytesIO
+from itertools import chain, islice
 from pathlib import Path
 from time import monotonic
-from typing import TYPE_CHECKING, Any, NoReturn, final
+from typing import TYPE_CHECKING, Any, TypeVar, final
 
+from actcd.archive.buckets.failures import summary, translated
 from actcd.archive.buckets.places import read_place
+from actcd.archive.buckets.retries import Retries
 from actcd.archive.buckets.settings import aws_profile, open_endpoint, private_ca, timeout_of
-from actcd.archive.errors import ArchiveError, Denied, MissingPackages, NoSuchObject, ObjectExists, ObjectsError
+from actcd.archive.errors import (
+    ArchiveError,
+    Denied,
+    MissingPackages,
+    NoSuchObject,
+    ObjectExists,
+    ObjectsError,
+)
 from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.format.segment import Segment
 from actcd.files.owners import as_owner, make_folder, model_for
@@ -30,10 +42,12 @@ from actcd.files.unfinished import PART, Unfinished, tidy
 from actcd.override import override
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping
+    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from actcd.archive.format.encryption import Identities
     from actcd.files.checksums import ScratchFile
+
+T = TypeVar("T")
 
 TIMEOUT_S = 30.0
 """Limit for a request with its repetitions. Large uploads consist of many requests."""
@@ -44,26 +58,27 @@ PARTS_AT_ONCE = 2
 """Parts of an upload in flight, 5 MiB each. With the default time limit, their link needs 0.3 Mbit/s."""
 CONNECT_TIMEOUT_S = 5.0
 RETRIES_MAX = 3
+"""Repetitions by obstore itself, which take about half a second together. retries.py waits for longer."""
 TIDY_EVERY_S = 3600.0
 """Pause between searches for abandoned files. Those of a replaced container count as abandoned only after a day."""
-_ANSWER = re.compile(r"<Code>(.*?)</Code>\s*<Message>(.*?)</Message>", re.DOTALL)
-"""The error in a response of S3 and Azure."""
-_ENDPOINT = re.compile(r"(https?://[^/\s]+)")
-_CAUSE = re.compile(r'(?:message|error|Error)[:(] ?"(.*?)"')
-_DENIED = re.compile(r"status code: 40[13] |Immutab")
 _NO_CONDITIONS = re.compile(r"status code: (?:501|400 .*(?:If-None-Match|[Cc]ondition|NotImplemented))", re.DOTALL)
 _NEEDS_CHECKSUM = re.compile(r"status code: 400 .*(?:Content-MD5|x-amz-checksum)", re.DOTALL | re.IGNORECASE)
 """S3's response to an upload without a checksum, if the bucket has Object Lock."""
-_MISSING_BUCKETS = ("NoSuchBucket", "ContainerNotFound", "The specified bucket does not exist")
 
 
 def open_objects(
-    url: str, *, timeout_s: float = 0, options: Mapping[str, str] | None = None, for_service: bool = False
+    url: str,
+    *,
+    timeout_s: float = 0,
+    options: Mapping[str, str] | None = None,
+    for_service: bool = False,
+    on_wait: Callable[[str], None] | None = None,
 ) -> Objects:
     """Return the objects below *url*: a folder's path, `file:/folder`, `s3://bucket/prefix`, `gs://` or `az://`.
 
     *options* are obstore's settings for this kind of bucket, such as `endpoint` or `region`. The others come from the
-    environment. *for_service* is that of Folder. Nothing is read yet. Raises ArchiveError.
+    environment. *for_service* is that of Folder. With *on_wait*, requests wait for a busy bucket, and report that to
+    this function. Nothing is read yet. Raises ArchiveError.
     """
     url, folder, _ = read_place(url)
     if folder:
@@ -94,9 +109,9 @@ def open_objects(
         return store.from_url(url, **settings)
 
     try:
-        bucket = Bucket(connect(1, {}), url, connect)
+        bucket = Bucket(connect(1, {}), url, connect, Retries(timeout_s, on_wait) if on_wait else None)
     except (exceptions.BaseError, ValueError) as error:
-        raise ArchiveError(f"{url} cannot be used: {_summary(error)}") from error
+        raise ArchiveError(f"{url} cannot be used: {summary(error)}") from error
     bucket.open_endpoint = open_endpoint(os.environ, scheme, config)
     return bucket
 
@@ -106,6 +121,9 @@ class Objects(ABC):
 
     All methods raise ObjectsError if the folder or bucket refuses a request, or does not respond.
     """
+
+    page_count = 1000
+    """The number of objects that a bucket lists for one request."""
 
     def __init__(self, url: str) -> None:
         self.url = url
@@ -117,6 +135,14 @@ class Objects(ABC):
     @abstractmethod
     def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
         """Return names and sizes in bytes of the objects below *folder* that sort behind *after*, in any order."""
+
+    def page(self, folder: str = "", after: str = "") -> Sequence[str]:
+        """Return the first `page_count` names of that listing, sorted. A server that does not sort returns others."""
+        return heapq.nsmallest(self.page_count, (path for path, _ in self.list(folder, after)))
+
+    def folders(self) -> set[str]:
+        """Return the names of the top folders."""
+        return {path.partition("/")[0] for path, _ in self.list() if "/" in path}
 
     @abstractmethod
     def size(self, path: str) -> int:
@@ -175,45 +201,56 @@ class Objects(ABC):
 class Bucket(Objects):
     """Objects in a bucket."""
 
-    def __init__(self, store: Any, url: str, connect: Callable[[int, Mapping[str, str]], Any] | None = None) -> None:
+    def __init__(
+        self,
+        store: Any,
+        url: str,
+        connect: Callable[[int, Mapping[str, str]], Any] | None = None,
+        retries: Retries | None = None,
+    ) -> None:
         """Use obstore's *store*. *connect* returns another one, for a multiple of the time limit and more settings."""
         super().__init__(url)
         self._connect = connect
+        self._retries = retries
         self._store = store
         self._patient_store = connect(PATIENCE, {}) if connect else store
         self._has_conditions = True
 
     @override
     def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
-        with self._errors():
-            pages = self._store.list(folder or None, offset=after or None)
-            return [(each["path"], each["size"]) for page in pages for each in page if each["path"] > after]
+        return list(dict(chain.from_iterable(self._pages(folder, after))).items())
+
+    @override
+    def page(self, folder: str = "", after: str = "") -> Sequence[str]:
+        listed = chain.from_iterable(self._pages(folder, after))
+        return sorted(path for path, _ in islice(listed, self.page_count))
+
+    @override
+    def folders(self) -> set[str]:
+        return set(self._request(self._store.list_with_delimiter)["common_prefixes"])
 
     @override
     def size(self, path: str) -> int:
-        with self._errors(path):
-            return int(self._store.head(path)["size"])
+        return int(self._request(lambda: self._store.head(path), path)["size"])
 
     @override
     def get(self, path: str) -> bytes:
-        with self._errors(path):
-            return bytes(self._store.get(path).bytes())
+        return bytes(self._request(lambda: self._store.get(path).bytes(), path))
 
     @override
     def get_range(self, path: str, start: int, size_bytes: int) -> bytes:
-        with self._errors(path):
-            return bytes(self._store_for(size_bytes).get_range(path, start=start, length=size_bytes))
+        store = self._store_for(size_bytes)
+        return bytes(self._request(lambda: store.get_range(path, start=start, length=size_bytes), path))
 
     @override
     def put(self, path: str, data: bytes | ScratchFile) -> None:
-        with self._errors(path):
-            self._upload(path, data, "overwrite")
+        self._request(lambda: self._upload(path, data, "overwrite"), path)
 
     @override
     def put_new(self, path: str, data: bytes) -> None:
         if self._has_conditions:
             try:
-                with self._errors(path):
+                with translated(self.url, path):
                     self._upload(path, data, "create")
             except ObjectsError as error:
                 if not _NO_CONDITIONS.search(str(error.__cause__)):
@@ -226,8 +263,38 @@ class Bucket(Objects):
     @override
     def delete(self, paths: Iterable[str]) -> None:
         for path in paths:
-            with suppress(NoSuchObject), self._errors(path):
-                self._store.delete(path)
+            with suppress(NoSuchObject):
+                self._request(partial(self._store.delete, path), path)
+
+    def _pages(self, folder: str, after: str) -> Iterator[Sequence[tuple[str, int]]]:
+        """Yield a listing in parts. After a failure, it resumes at the last name, or restarts if it is not sorted."""
+        stream: Iterator[Any] | None = None
+        last = after
+        is_sorted = True
+
+        def read() -> Sequence[tuple[str, int]]:
+            nonlocal stream
+            current, stream = stream, None  # a stream ends with its first error
+            if current is None:
+                offset = last if is_sorted else after
+                current = self._store.list(folder or None, offset=offset or None, chunk_size=self.page_count)
+            found = next(current, ())
+            stream = current
+            return [(each["path"], each["size"]) for each in found]
+
+        while page := self._request(read):
+            is_sorted = is_sorted and last < page[0][0] and page == sorted(page)
+            last = page[-1][0]
+            yield [each for each in page if each[0] > after]
+
+    def _request(self, send: Callable[[], T], path: str = "") -> T:
+        """Make a request that is safe to repeat."""
+
+        def attempt() -> T:
+            with translated(self.url, path):
+                return send()
+
+        return self._retries.run(attempt) if self._retries else attempt()
 
     def _store_for(self, size_bytes: int) -> Any:
         return self._patient_store if size_bytes >= LARGE_BYTES else self._store
@@ -245,37 +312,6 @@ class Bucket(Objects):
             self._store, self._patient_store = self._connect(1, checksums), self._connect(PATIENCE, checksums)
             self._store_for(size_bytes).put(path, _rewound(data), mode=mode, max_concurrency=PARTS_AT_ONCE)
 
-    @contextmanager
-    def _errors(self, path: str = "") -> Iterator[None]:
-        from obstore import exceptions
-
-        where = f"{self.url}: {path}" if path else self.url
-        try:
-            yield
-        except (exceptions.BaseError, OSError, ValueError) as error:
-            if any(each in str(error) for each in _MISSING_BUCKETS):
-                raise ObjectsError(f"{self.url} cannot be used: its bucket does not exist. Create it first") from error
-            self._raise(error, where)
-        except BaseException as error:
-            if type(error).__name__ != "PanicException":  # a panic in Rust, whose class cannot be imported
-                raise
-            raise ObjectsError(
-                f"{self.url} cannot be used: check that the endpoint is a URL such as https://host:9000, and that the "
-                f"credentials have no line break: {error}"
-            ) from error
-
-    def _raise(self, error: Exception, where: str) -> NoReturn:
-        from obstore import exceptions
-
-        if isinstance(error, FileNotFoundError | exceptions.NotFoundError):
-            raise NoSuchObject(f"{where} does not exist") from error
-        if isinstance(error, exceptions.AlreadyExistsError | exceptions.PreconditionError):
-            raise ObjectExists(f"{where} exists") from error
-        denials = (exceptions.UnauthenticatedError, exceptions.PermissionDeniedError, PermissionError)
-        if isinstance(error, denials) or _DENIED.search(str(error)):
-            raise Denied(f"{self.url} refuses access: check the credentials: {_summary(error)}") from error
-        raise ObjectsError(f"{self.url} cannot be reached: {_summary(error)}") from error
-
 
 @final
 class Folder(Objects):
@@ -292,13 +328,22 @@ class Folder(Objects):
     def list(self, folder: str = "", after: str = "") -> list[tuple[str, int]]:
         found = []
         with self._errors():
-            for place, _, names in os.walk(self._folder / folder, onerror=_raise_unless_missing):
-                below = "".join(f"{part}/" for part in Path(place).relative_to(self._folder).parts)
-                for name in names:
-                    if below + name > after and not name.endswith(PART):
-                        with suppress(FileNotFoundError):  # deleted since the listing
-                            found.append((below + name, file_in(Path(place), name).stat().st_size))
+            for path in self._paths(folder, after):
+                with suppress(FileNotFoundError):  # deleted since the listing
+                    found.append((path, file_in(self._folder, path).stat().st_size))
         return found
+
+    @override
+    def page(self, folder: str = "", after: str = "") -> Sequence[str]:
+        with self._errors():
+            return heapq.nsmallest(self.page_count, self._paths(folder, after))
+
+    @override
+    def folders(self) -> set[str]:
+        with self._errors():
+            for _, names, _ in os.walk(self._folder, onerror=_raise_unless_missing):
+                return set(names)
+        return set()
 
     @override
     def size(self, path: str) -> int:
@@ -342,6 +387,11 @@ class Folder(Objects):
         for path in paths:
             with self._errors(path):
                 file_in(self._folder, path).unlink(missing_ok=True)
+
+    def _paths(self, folder: str, after: str) -> Iterator[str]:
+        for place, _, names in os.walk(self._folder / folder, onerror=_raise_unless_missing):
+            below = "".join(f"{part}/" for part in Path(place).relative_to(self._folder).parts)
+            yield from (below + name for name in names if below + name > after and not name.endswith(PART))
 
     def _write(self, path: str, data: bytes | ScratchFile, rename: Callable[[Path, Path], None] | None = None) -> None:
         """Write a file durably."""
@@ -387,13 +437,3 @@ def _raise_unless_missing(error: OSError) -> None:
     """Fail a listing at an unreadable folder: without its segments, an older state would appear to be the last one."""
     if not isinstance(error, FileNotFoundError):
         raise error
-
-
-def _summary(error: Exception) -> str:
-    """Return the cause of an error of obstore, which prints a tree of them in many lines."""
-    text = str(error)
-    if answer := _ANSWER.search(text):
-        return f"{answer[1]}: {answer[2]}".partition("\n")[0]  # Azure adds lines with the request's id and time
-    endpoint, causes = _ENDPOINT.search(text), _CAUSE.findall(text)
-    first = text.partition("\n")[0].rpartition(" - ")[2] or type(error).__name__
-    return ": ".join((*(endpoint.groups() if endpoint else ()), causes[-1] if causes else first))

@@ -23,8 +23,8 @@ _ENDPOINTS: Final = {
     "az": ("AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"),
     "gs": ("GOOGLE_BASE_URL",),
 }
-_PROFILE_CACHED: Final = timedelta(minutes=10)
-"""botocore renews temporary credentials 15 minutes before they expire."""
+_PROFILE_CACHED: Final = timedelta(minutes=6)
+"""obstore asks again five minutes before this time has passed, so once a minute."""
 
 
 def timeout_of(environment: Mapping[str, str], default_s: float) -> float:
@@ -80,13 +80,13 @@ def aws_profile(environment: Mapping[str, str]) -> tuple[dict[str, str], Callabl
     if not name or environment.get("AWS_ACCESS_KEY_ID"):
         return {}, None
     try:
+        from botocore.credentials import RefreshableCredentials
         from botocore.exceptions import BotoCoreError, ClientError
         from botocore.session import Session
     except ImportError:
         raise MissingPackages("AWS_PROFILE needs botocore: pip install 'actcd[archive,aws-profiles]'") from None
     try:
-        session = Session(profile=name)
-        found = session.get_scoped_config()
+        found = Session(profile=name).get_scoped_config()
     except BotoCoreError as error:
         raise ArchiveError(f"AWS_PROFILE cannot be used: {error}") from error
     settings = {}
@@ -95,9 +95,13 @@ def aws_profile(environment: Mapping[str, str]) -> tuple[dict[str, str], Callabl
     if found.get("endpoint_url") and not any(map(environment.get, _ENDPOINTS["s3"])):
         settings["endpoint"] = found["endpoint_url"]
 
+    source: Any = None
+
     def credentials() -> dict[str, Any]:
+        nonlocal source
         try:
-            source = session.get_credentials()
+            if not isinstance(source, RefreshableCredentials) or source.refresh_needed():
+                source = Session(profile=name).get_credentials()  # a session reads its files only once
             keys = source and source.get_frozen_credentials()
         except (BotoCoreError, ClientError) as error:
             raise PermissionError(f"the profile {name} gives no credentials: {error}") from error

@@ -80,8 +80,10 @@ class Gap(NamedTuple):
 class Timeline:
     """The segments of one line of history."""
 
-    def __init__(self, number: int, entries: Iterable[Entry]) -> None:
+    def __init__(self, number: int, entries: Iterable[Entry], *, listed_from: int = 0) -> None:
         self.number = number
+        self.listed_from = listed_from
+        """The archive may have further segments of changes, which begin before this revision."""
         ordered = sorted(entries)
         self.bases = tuple(each for each in ordered if each.kind == BASE)
         self.changes = tuple(each for each in ordered if each.kind == CHANGES)
@@ -155,9 +157,17 @@ class Timeline:
         ]
         return max(found, key=lambda each: (each.last_revision, each.time_ms), default=None)
 
+    def bases_until(self, base: Entry) -> set[Entry]:
+        """Return *base* and all older ones."""
+        end = base.last_revision, base.time_ms
+        return {each for each in self.bases if (each.last_revision, each.time_ms) <= end}
+
     def without(self, entries: Container[Entry]) -> Timeline:
         """Return this timeline without some of its segments."""
-        return Timeline(self.number, (each for each in self.entries if each not in entries)) if entries else self
+        if not entries:
+            return self
+        remaining = (each for each in self.entries if each not in entries)
+        return Timeline(self.number, remaining, listed_from=self.listed_from)
 
     def _chain(self, after: int, until: int) -> tuple[Entry, ...] | None:
         """Return the changes after *after* up to *until*, as few as possible; None if any is missing."""
@@ -209,6 +219,13 @@ class Catalog:
             (int(found[1]) for path, _ in listed if (found := _BEGUN.fullmatch(path))),
         )
 
+    @classmethod
+    def of_timelines(cls, timelines: Iterable[Timeline]) -> Catalog:
+        """Create a catalog from timelines in the order of their numbers."""
+        catalog = cls(())
+        catalog.timelines = tuple(timelines)
+        return catalog
+
     @property
     def newest(self) -> Timeline:
         """The newest timeline; an empty one if there is none."""
@@ -252,7 +269,7 @@ def parse(path: str, size_bytes: int = 0) -> Entry | None:
     if found is None:
         return None
     try:
-        date = datetime.strptime(found[5], "%Y%m%dT%H%M%S").replace(tzinfo=UTC)
+        date = datetime.fromisoformat(f"{found[5]}Z")
     except ValueError:
         return None
     time_ms = (date - _EPOCH) // timedelta(milliseconds=1) + int(found[6])

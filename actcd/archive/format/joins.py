@@ -6,7 +6,7 @@ from contextlib import suppress
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from actcd.archive.errors import BrokenTimeline, DamagedSegment
+from actcd.archive.errors import BrokenTimeline, ColdObject, DamagedSegment, Unreadable
 from actcd.archive.format.catalog import CHANGES
 from actcd.archive.format.digests import WINDOW, first_difference
 from actcd.core.progress import ReportProgress, ignore_progress
@@ -62,8 +62,10 @@ def intact_cover(
                 if later is not None and not agree(segment, later):
                     faults[entry] = f"{later.name} does not continue {entry.path}, which another store may have written"
                     break
-            except DamagedSegment as error:
+            except Unreadable as error:
                 faults[entry] = str(error)
+                if isinstance(error, ColdObject) and entry == cover.base:
+                    timeline = timeline.without(timeline.bases_until(entry))  # they became cold before this one
                 break
             later = segment
         else:
@@ -72,10 +74,10 @@ def intact_cover(
 
 
 def check_last_overlap(timeline: Timeline, opened: Callable[[Entry], Segment]) -> None:
-    """Raise BrokenTimeline if the last segments of changes that overlap are of two stores. Damaged ones are ignored."""
+    """Raise BrokenTimeline if the last overlapping changes are of two stores. Unreadable ones are ignored."""
     for earlier, later in reversed(list(pairwise(timeline.changes))):
         if later.first_revision <= (shared := min(earlier.last_revision, later.last_revision)):
-            with suppress(DamagedSegment):
+            with suppress(Unreadable):
                 _check_unique(timeline, shared, opened(later), opened)
             return
 
@@ -86,7 +88,7 @@ def _check_unique(timeline: Timeline, revision: int, chosen: Segment, opened: Ca
             try:
                 other = opened(entry)
                 differs = 0 if other is chosen else first_difference(other.window(revision), chosen.window(revision))
-            except DamagedSegment:
+            except Unreadable:
                 continue
             if differs:
                 raise BrokenTimeline(

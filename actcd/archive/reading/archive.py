@@ -18,6 +18,7 @@ from actcd.archive.reading.listing import Listing
 from actcd.archive.reading.points import Point, certain, last_point, point_at_revision, point_at_time, time_in, time_of
 from actcd.archive.reading.state import State
 from actcd.client.items import Item, Text, encode
+from actcd.client.log import warn_once
 from actcd.core.mvcc.record import decode_kv
 
 if TYPE_CHECKING:
@@ -81,6 +82,8 @@ class Archive:
     that had begun by then. If that may be the history of another store, ChoiceNeeded is raised.
     """
 
+    _lists_all = True
+
     def __init__(
         self, url: str | Objects, *, timeline: int = 0, options: Mapping[str, str] | None = None, identity: str = ""
     ) -> None:
@@ -89,10 +92,10 @@ class Archive:
         *options* are those of the library obstore, such as `endpoint` and `region`. Others come from the environment.
         *identity* is the file with the secret key of an encrypted archive; by default $ACTCD_ARCHIVE_IDENTITY.
         """
-        self.objects = url if isinstance(url, Objects) else open_objects(url, options=options)
+        self.objects = url if isinstance(url, Objects) else open_objects(url, options=options, on_wait=warn_once)
         if path := identity or os.environ.get(IDENTITY_VARIABLE):
             self.objects.identities = Identities(path)
-        self.listing = Listing(self.objects, timeline)
+        self.listing = Listing(self.objects, timeline, is_whole=self._lists_all)
 
     @property
     def catalog(self) -> Catalog:
@@ -238,6 +241,12 @@ class Archive:
         """Open the segments of the state at *point*."""
         cover = self.listing.again(lambda: self.listing.cover(point.timeline, point.revision))
         return State(point.revision, self.listing.open(cover.base), list(map(self.listing.open, cover.changes)))
+
+
+class LastStates(Archive):
+    """An archive of which only the last state of a timeline is read, so that its old changes are not listed."""
+
+    _lists_all = False
 
 
 class _Stretch(NamedTuple):

@@ -7,10 +7,11 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from actcd.archive.errors import ArchiveError, BrokenTimeline, DamagedSegment, NoSuchObject
+from actcd.archive.errors import ArchiveError, BrokenTimeline, ColdObject, DamagedSegment, NoSuchObject, Unreadable
 from actcd.archive.format.catalog import CHANGES, Catalog, NotCovered
 from actcd.archive.format.joins import check_last_overlap, intact_cover
 from actcd.archive.timelines.lineage import ChoiceNeeded, candidates, choice_needed, lines_of
+from actcd.archive.timelines.recent import list_recent
 from actcd.client.log import warn_once
 
 if TYPE_CHECKING:
@@ -32,8 +33,13 @@ _LISTINGS_MAX: Final = 20
 class Listing:
     """Can be used by several threads. All methods raise ArchiveError."""
 
-    def __init__(self, objects: Objects, chosen: int = 0) -> None:
-        """List *objects*. *chosen* is the only timeline of interest, unless it is 0."""
+    def __init__(self, objects: Objects, chosen: int = 0, *, is_whole: bool = True) -> None:
+        """List *objects*. *chosen* is the only timeline of interest, unless it is 0.
+
+        Unless it *is_whole*, the listing is only good for last states. It gets the older changes if a read fails.
+        """
+        self._is_whole = is_whole
+        self.catalog = Catalog(())
         self.objects = objects
         self.chosen = chosen
         self.command: Callable[[str], str] | None = None
@@ -45,7 +51,7 @@ class Listing:
 
     def refresh(self) -> None:
         """List the objects again."""
-        catalog = Catalog.of(self.objects.list())
+        catalog = Catalog.of(self.objects.list()) if self._is_whole else list_recent(self.objects, self.catalog)
         lines = [each for each in lines_of(self.objects, catalog) if self.chosen in {0, each.number}]
         if not any(each.timeline.bases for each in lines):
             what = f"no timeline {self.chosen}" if self.chosen and catalog.timelines else "no archive"
@@ -78,25 +84,44 @@ class Listing:
                 self.refresh()
                 if before == [each.timeline.entries for each in self.lines]:
                     break
+            except (DamagedSegment, NotCovered) as error:
+                if isinstance(error, ChoiceNeeded) or not any(each.timeline.listed_from for each in self.lines):
+                    raise
+                self._is_whole = True  # an older base and its changes may lead to the same state
+                self.refresh()
         return read()
 
     def cover(self, timeline: int, revision: int) -> Cover:
         """Return segments for the state at *revision* that belong together. Only their directories are checked."""
         found, faults = self.line(timeline).timeline, dict["Entry", str]()
         named = found.cover(revision)
-        with suppress(DamagedSegment):  # only to open them at the same time
+        with suppress(Unreadable):  # only to open them at the same time
             list(self.each((named.base, *named.changes), lambda _: None))
         try:
             cover = intact_cover(found, revision, self.open, faults)
         except NotCovered as error:
+            self.check_not_cold(found, revision)
             raise DamagedSegment("; ".join(faults.values())) from error
         self._warn_of_uncompared(found, revision)
         return cover
 
+    def check_not_cold(self, timeline: Timeline, revision: int) -> None:
+        """Raise ColdObject with all cold segments of the state at *revision*, because each retrieval takes hours."""
+        cover = timeline.cover(revision)
+        cold = []
+        for entry in dict.fromkeys((cover.base, *cover.changes, timeline.auth_at(revision) or cover.base)):
+            try:
+                with suppress(DamagedSegment):
+                    self.open(entry)
+            except ColdObject:
+                cold.append(entry.path)
+        if cold:
+            raise ColdObject.of(self.objects.url, *cold)
+
     def check_overlap(self, timeline: Timeline, revision: int) -> None:
         """Raise BrokenTimeline if the segments with *revision* differ, even if their rows are damaged."""
         if _overlapping(timeline, revision):
-            with suppress(DamagedSegment):  # reported when the state is read
+            with suppress(Unreadable):  # reported when the state is read
                 self.cover(timeline.number, revision)
 
     def warn_of_second_store(self, timeline: Timeline) -> None:
@@ -112,7 +137,7 @@ class Listing:
         for entry in _overlapping(timeline, revision):
             try:
                 self.open(entry).window(revision)
-            except DamagedSegment as error:
+            except Unreadable as error:
                 self.warn(f"{error}. If another store has written it, that store had its own revision {revision}")
 
     def each(self, entries: Sequence[Entry], read: Callable[[Segment], T]) -> Iterator[T]:

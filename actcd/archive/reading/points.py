@@ -6,7 +6,7 @@ from bisect import bisect_right
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.archive.errors import DamagedSegment
+from actcd.archive.errors import ColdObject, DamagedSegment, Unreadable
 from actcd.archive.format.catalog import NotCovered
 from actcd.archive.moments import show_moment
 from actcd.archive.timelines.writer_lock import Claim
@@ -109,8 +109,11 @@ def point_at_time(listing: Listing, time_ms: int) -> Point:
             if not (disputed := _damaged_and_disputed(listing, timeline, revision, time_ms)):
                 break
             timeline = timeline.without(disputed)
-    except DamagedSegment as error:
+    except Unreadable as error:
         last = max(each.last_revision for each in (*timeline.bases, *timeline.changes) if each.time_ms <= time_ms)
+        if isinstance(error, ColdObject):
+            listing.check_not_cold(timeline, last + 1)
+            raise
         raise DamagedSegment(
             f"{error}; the last state before that is revision {last}: use --revision {last}"
         ) from error
@@ -125,7 +128,7 @@ def point_at_time(listing: Listing, time_ms: int) -> Point:
         return point
     try:
         segment = listing.open(following[0])
-    except DamagedSegment:  # it would only add notes
+    except Unreadable:  # it would only add notes
         return point
     late = [each.last_revision for each in segment.late if each.last_revision > revision and each.since_ms <= time_ms]
     jump_ms = sum(each.jump_ms for each in segment.clock_jumps if each.revision == revision + 1)
@@ -139,12 +142,12 @@ def _damaged_and_disputed(listing: Listing, timeline: Timeline, revision: int, t
     """
 
     def is_later(entry: Entry) -> bool:
-        with suppress(DamagedSegment):
+        with suppress(Unreadable):
             return entry.time_ms > time_ms and (time_in(listing.open(entry).times, revision) or 0) > time_ms
         return False
 
     def is_intact(entry: Entry) -> bool:
-        with suppress(DamagedSegment):
+        with suppress(Unreadable):
             listing.open(entry).check()
             return True
         return False
@@ -162,7 +165,7 @@ def auth_mark(listing: Listing, line: Line, revision: int, until_ms: int = 0) ->
     before = [each for each in changes if each.last_revision < revision]
     around = [each for each in changes if each.first_revision <= revision + 1 and each.last_revision >= revision]
     for entry in (*around, *sorted(before, key=lambda each: each.last_revision)[-1:]):
-        with suppress(DamagedSegment):  # reported when its rows are read
+        with suppress(Unreadable):  # reported when its rows are read
             marks += listing.open(entry).stamp.auth
     return max(
         (each for each in marks if each and each.revision <= revision and (not until_ms or each.time_ms <= until_ms)),
@@ -185,7 +188,7 @@ def time_of(listing: Listing, timeline: Timeline, revision: int) -> int:
             return entry.time_ms
     for entry in timeline.changes:
         if entry.first_revision <= revision <= entry.last_revision:
-            with suppress(DamagedSegment):  # reported when its rows are read
+            with suppress(Unreadable):  # reported when its rows are read
                 return time_in(listing.open(entry).times, revision) or 0
     return next((each.time_ms for each in timeline.bases if each.last_revision == revision), 0)
 

@@ -76,11 +76,13 @@ def _prepare(archive: Archive, point: Point, copies: Copies, progress: ReportPro
     except NotCovered as error:
         if not faults:
             raise
-        raise ArchiveError(
+        archive.listing.check_not_cold(timeline, point.revision)
+        raise DamagedSegment(
             "; ".join((*faults.values(), _last_before(archive, timeline.without(faults), point)))
         ) from error
     warnings = [f"{each}; other segments contain the same revisions" for each in faults.values()]
     if cover.base.last_revision > point.revision:
+        archive.listing.check_not_cold(timeline, point.revision)  # cold segments would give the exact state
         warnings.append(
             f"revision {point.revision} is only in the history of a later base: leases, users and roles are those of "
             f"revision {cover.base.last_revision}"

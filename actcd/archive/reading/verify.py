@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from actcd.archive.errors import BrokenTimeline, DamagedSegment
+from actcd.archive.errors import BrokenTimeline, ColdObject, DamagedSegment
 from actcd.archive.format.catalog import NotCovered, Timeline
 from actcd.archive.format.joins import intact_cover
 from actcd.archive.reading.points import missing
@@ -28,11 +28,17 @@ if TYPE_CHECKING:
     Progress = Callable[[str, int], None]
 
 
-def verify(listing: Listing, number: int, copies: Copies, progress: Progress) -> Iterator[str]:
-    """Yield a description of each fault of a timeline, up to its present end. Segments may be merged meanwhile."""
+def verify(
+    listing: Listing, number: int, copies: Copies, progress: Progress, cold: set[Entry] | None = None
+) -> Iterator[str]:
+    """Yield a description of each fault of a timeline, up to its present end. Segments may be merged meanwhile.
+
+    Segments in cold storage are skipped, and added to *cold*. Without that set, they raise ColdObject.
+    """
     end = listing.line(number).timeline.last_revision
     faults: dict[Entry, str] = {}
     seen: set[Entry] = set()
+    skipped: set[Entry] = set()
 
     def timeline() -> Timeline:
         entries = listing.line(number).timeline.entries
@@ -42,18 +48,25 @@ def verify(listing: Listing, number: int, copies: Copies, progress: Progress) ->
         found = timeline()
         replaced = superseded(found)
         for entry in sorted(found.entries, key=replaced.__contains__):
-            if entry not in seen and (entry not in replaced or replaced[entry] in faults):
-                if fault := _fault(entry, copies):
-                    faults[entry] = fault
+            if entry not in seen and (entry not in replaced or replaced[entry] in skipped):
+                try:
+                    if fault := _fault(entry, copies):
+                        faults[entry] = fault
+                        skipped.add(entry)
+                except ColdObject:
+                    if cold is None:
+                        raise
+                    cold.add(entry)
+                    skipped.add(entry)
                 seen.add(entry)
                 progress("segments", len(seen))
 
     listing.again(read_all)
     yield from faults.values()
     yield from missing(timeline())
-    for count, base in enumerate(timeline().without(faults).bases, 1):
+    for count, base in enumerate(timeline().without(skipped).bases, 1):
         yield from listing.again(
-            partial(lambda base: list(_wrong_states(timeline().without(faults), base, copies)), base)
+            partial(lambda base: list(_wrong_states(timeline().without(skipped), base, copies)), base)
         )
         progress("states", count)
 

@@ -6,17 +6,17 @@ import json
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from actcd.archive.errors import Denied, NoSuchObject, ObjectExists
+from actcd.archive.errors import ColdObject, Denied, NoSuchObject, ObjectExists
 
 if TYPE_CHECKING:
     from actcd.archive.buckets.objects import Objects
 
 
 def read_peer_urls(objects: Objects, timeline: int) -> tuple[str, ...]:
-    """Return none if the object is missing or damaged. Raises ObjectsError."""
+    """Return none if the object is missing or unreadable. Raises ObjectsError."""
     try:
         return tuple(map(str, json.loads(objects.get(_path(timeline)))["peer_urls"]))
-    except (NoSuchObject, KeyError, TypeError, ValueError):
+    except (NoSuchObject, ColdObject, KeyError, TypeError, ValueError):
         return ()
 
 

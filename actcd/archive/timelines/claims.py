@@ -1,7 +1,7 @@
 """The objects of a timeline's lock (writer_lock.py). Each has a claim, and the one with the most renewals counts.
 
-A claim replaces `writer.json`. If the bucket forbids that, it is added as `writers/<renewals>.json`, which only one
-writer can create. Only writers read added claims.
+A claim replaces `writer.json`. If the bucket keeps refusing that, for whatever reason, the claim is added as
+`writers/<renewals>.json`, which only one writer can create. Readers of states do not read added claims.
 """
 
 from __future__ import annotations
@@ -9,9 +9,11 @@ from __future__ import annotations
 import json
 import re
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.archive.errors import Denied, NoSuchObject, ObjectExists
+from actcd.archive.buckets.search import last_number
+from actcd.archive.errors import ColdObject, Denied, NoSuchObject, ObjectExists, ObjectsError
 from actcd.archive.format.layout import AuthMark, Position
 
 if TYPE_CHECKING:
@@ -20,6 +22,8 @@ if TYPE_CHECKING:
 LOCK: Final = "writer.json"
 STALE_S: Final = 15.0
 _ADDED: Final = re.compile(r"\d+/writers/(\d{12})\.json")
+_LASTING_COUNT: Final = 3
+"""This many failures in a row to replace `writer.json` are a lasting refusal, such as at a limit of its versions."""
 _KEPT_COUNT: Final = 1000
 """Added claims that pruning keeps, so that a writer that was paused finds the one that follows its own."""
 
@@ -48,7 +52,7 @@ class Claim(NamedTuple):
 
 
 def read_claim(objects: Objects, timeline: int) -> Claim | None:
-    """Return the claim in `writer.json`; None if there is none, an empty one if it is damaged. Raises ObjectsError.
+    """Return the claim in `writer.json`; None if there is none, an empty one if unreadable. Raises ObjectsError.
 
     Timeline 0 stands for the whole archive, which writers from before 0.1.0 lock.
     """
@@ -56,9 +60,9 @@ def read_claim(objects: Objects, timeline: int) -> Claim | None:
 
 
 def read_added_claim(objects: Objects, timeline: int) -> Claim | None:
-    """Return the newest added claim; None if there is none, an empty one if it is damaged. Raises ObjectsError."""
-    found = _list_added(objects, timeline)
-    return _read(objects, _added_path(timeline, found[-1])) if found else None
+    """Return the newest added claim; None if there is none, an empty one if unreadable. Raises ObjectsError."""
+    found = _last_added(objects, timeline)
+    return _read(objects, _added_path(timeline, found)) if found else None
 
 
 def prune_claims(objects: Objects, timeline: int) -> None:
@@ -78,6 +82,7 @@ class Claims:
         self._objects = objects
         self._timeline = timeline
         self._has_listed = False
+        self._failure_count = 0
 
     @property
     def newest(self) -> Claim | None:
@@ -99,10 +104,17 @@ class Claims:
         objects, data = self._objects, json.dumps(claim._asdict()).encode()
         try:
             (objects.put if self.stored else objects.put_new)(_path(self._timeline), data)
-        except Denied:
+        except ObjectsError as error:
+            if isinstance(error, ObjectExists) and not self.stored:
+                raise
+            self._failure_count += 1
+            was_refused_before = self.newest is not self.stored
+            if not (isinstance(error, Denied) or was_refused_before or self._failure_count >= _LASTING_COUNT):
+                raise
             self._add(claim, data)
         else:
             self.stored = claim
+            self._failure_count = 0
 
     def _add(self, claim: Claim, data: bytes) -> None:
         self._check_is_next(claim)
@@ -124,8 +136,8 @@ class Claims:
         return (self.newest or Claim()).renewals
 
     def _find_added(self) -> None:
-        if found := _list_added(self._objects, self._timeline, (self.added or Claim()).renewals):
-            self._read_added(found[-1])
+        if found := _last_added(self._objects, self._timeline, (self.added or Claim()).renewals):
+            self._read_added(found)
         self._has_listed = True
 
     def _read_added(self, renewals: int) -> bool:
@@ -145,13 +157,30 @@ def _read(objects: Objects, path: str) -> Claim | None:
         return Claim(name, process, int(found["renewals"]), float(found["within_s"]), is_released, progress)
     except NoSuchObject:
         return None
-    except (KeyError, OverflowError, TypeError, ValueError):
+    except (ColdObject, KeyError, OverflowError, TypeError, ValueError):
         return Claim()
 
 
+def _last_added(objects: Objects, timeline: int, after: int = 0) -> int:
+    """Return the renewals of the newest added claim that has more than *after*; 0 if there is none."""
+    if after:
+        return max(_list_added(objects, timeline, after), default=0)
+    found = last_number(objects, partial(_added_after, timeline), _renewals_in)  # a year adds 260,000 claims
+    return max(_list_added(objects, timeline, found), default=found) if found else 0
+
+
 def _list_added(objects: Objects, timeline: int, after: int = 0) -> list[int]:
-    listed = objects.list(f"{timeline:04}/writers", _added_path(timeline, after))
-    return sorted(int(found[1]) for path, _ in listed if (found := _ADDED.fullmatch(path)))
+    listed = objects.list(*_added_after(timeline, after))
+    return sorted(renewals for path, _ in listed if (renewals := _renewals_in(path)))
+
+
+def _added_after(timeline: int, renewals: int) -> tuple[str, str]:
+    return f"{timeline:04}/writers", _added_path(timeline, renewals)
+
+
+def _renewals_in(path: str) -> int:
+    found = _ADDED.fullmatch(path)
+    return int(found[1]) if found else 0
 
 
 def _path(timeline: int) -> str:

@@ -7,9 +7,10 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists
-from actcd.archive.format.catalog import IDENTITY, Catalog
+from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.format.layout import FORMAT
 from actcd.archive.timelines.origin import origin_path
+from actcd.archive.timelines.recent import list_recent
 from actcd.core.membership.succession import are_related
 
 if TYPE_CHECKING:
@@ -88,16 +89,25 @@ def keep_archive(objects: Objects, cluster_id: int, now_ms: int, *, is_first: bo
 
     Raises NoSuchObject if all bases are gone as well, unless this *is_first* attempt: a share may have been unmounted.
     """
-    created = datetime.fromtimestamp(now_ms // 1000, UTC).isoformat()
+    created = _date_text(now_ms)
     try:
         return ensure_archive(objects, cluster_id, created, may_create=is_first)
     except NoSuchObject:
-        if not any(each.bases for each in Catalog.of(objects.list()).timelines):
+        if not any(each.bases for each in list_recent(objects).timelines):
             raise NoSuchObject(
                 f"{objects.url} has lost its {IDENTITY} and all bases: bring them back, or restart the writer for a "
                 "new archive"
             ) from None
         return ensure_archive(objects, cluster_id, created)
+
+
+def replace_identity(objects: Objects, cluster_id: int, now_ms: int) -> None:
+    """Write `archive.json` without reading it, for a writer that it has admitted before."""
+    objects.put(IDENTITY, Identity(FORMAT, f"{cluster_id:x}", _date_text(now_ms)).encode())
+
+
+def _date_text(time_ms: int) -> str:
+    return datetime.fromtimestamp(time_ms // 1000, UTC).isoformat()
 
 
 def set_owner(objects: Objects, lines: Sequence[Line], cluster_id: int) -> None:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from actcd.archive.format.catalog import NotCovered
 from actcd.archive.moments import show_moment
+from actcd.archive.timelines.claims import read_added_claim
 from actcd.archive.timelines.origin import Origin, read_origin
 from actcd.archive.timelines.writer_lock import Claim, read_claim
 from actcd.core.sizes import human_size
@@ -40,6 +41,14 @@ class Line:
     def claim(self) -> Claim | None:
         """Its lock, if it has one."""
         return read_claim(self._objects, self.number)
+
+    @cached_property
+    def is_held(self) -> bool:
+        """Whether a writer has taken its lock, and may not have released it."""
+        if self.claim is None or not self.claim.is_released:
+            return self.claim is not None
+        added = read_added_claim(self._objects, self.number)  # the release may be the last version of that object
+        return added is not None and added.renewals > self.claim.renewals and not added.is_released
 
     @property
     def began_ms(self) -> int:
@@ -81,7 +90,7 @@ class Line:
         if all(each.timeline.last_revision <= 1 for each in self._earlier):
             return ""
         if origin is None:
-            return f"the origin of {name} is unknown"
+            return f"the origin of {name} is unknown, because its timeline.json is missing, damaged or in cold storage"
         if origin.is_restored or origin.is_adopted:
             return ""
         return f"{name} is not known to have begun with a restore, so its store may have lost data"
@@ -91,6 +100,8 @@ class Line:
         revisions = f"revisions {spans[0][0]} to {spans[-1][1]}" if spans else "nothing to restore"
         until = f" until {show_moment(self.complete_ms)}" if self.complete_ms else ""
         size = human_size(sum(each.size_bytes for each in self.timeline.entries))
+        if self.timeline.listed_from:
+            size = f"at least {size}"
         return f"timeline {self.number}: {revisions}, from {show_moment(self.began_ms)}{until}, {size}"
 
 

@@ -6,7 +6,7 @@ import json
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.archive.errors import Denied, NoSuchObject, ObjectExists
+from actcd.archive.errors import ColdObject, Denied, NoSuchObject, ObjectExists
 from actcd.archive.format.layout import Position
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ def origin_path(timeline: int) -> str:
 
 
 def read_origin(objects: Objects, timeline: int) -> Origin | None:
-    """Return the origin; None if it is missing, as in archives from before 0.1.0, or damaged."""
+    """Return the origin; None if it is missing, as in archives from before 0.1.0, or unreadable."""
     try:
         found = json.loads(objects.get(origin_path(timeline)))
         position, cluster_id = Position(*map(int, found["position"])), int(found.get("cluster_id", 0))
@@ -53,7 +53,7 @@ def read_origin(objects: Objects, timeline: int) -> Origin | None:
             found.get("is_restored") is True if cluster_id else position.revision > position.log_index,
             found.get("is_adopted") is True,
         )
-    except (NoSuchObject, AttributeError, KeyError, OverflowError, TypeError, ValueError):
+    except (NoSuchObject, ColdObject, AttributeError, KeyError, OverflowError, TypeError, ValueError):
         return None
     # Releases up to 0.2.0 stored a guess, without a position, in place of a missing origin.
     return origin if position.log_index or origin.is_adopted else None

@@ -6,11 +6,11 @@ from contextlib import suppress
 from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.archive.errors import DamagedSegment
+from actcd.archive.errors import ColdObject, DamagedSegment
 from actcd.archive.format.catalog import BASE
 from actcd.archive.format.joins import agree, check
 from actcd.archive.timelines.claims import prune_claims
-from actcd.archive.timelines.retention import expendable
+from actcd.archive.timelines.retention import counted_now_ms, expendable
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -28,23 +28,41 @@ class Pruning(NamedTuple):
     entries: Sequence[Entry]
     faults: Sequence[str]
     """Descriptions of bases that cannot replace older segments. They stay, and so do those."""
+    cold: Sequence[str]
+    """The same for bases that cannot be checked, because of cold storage."""
+    now_ms: int
+    """The time from which the ages have counted."""
 
 
-def plan_pruning(objects: Objects, lines: Sequence[Line], now_ms: int, policy: Policy) -> Pruning:
-    """Choose the segments to remove. No key is needed. Raises ObjectsError."""
+def plan_pruning(objects: Objects, lines: Sequence[Line], now_ms: int, policy: Policy, only: int = 0) -> Pruning:
+    """Choose the segments to remove from all *lines*, or *only* from one. No key is needed. Raises ObjectsError."""
     read = cache(lambda entry: check(objects.segment(entry.path, entry.size_bytes), entry))
+    if any(each.is_held for each in lines):  # otherwise the archive is retired, which explains the gap until now
+        now_ms = counted_now_ms((each.timeline for each in lines), now_ms, policy)
     entries: list[Entry] = []
-    faults: dict[Entry, str] = {}
-    for line in lines:
-        while True:
-            timeline = line.timeline.without(faults)
-            old = expendable([timeline], now_ms, policy)
-            found = {base: fault for base in sorted(_heirs(timeline, old)) if (fault := _fault(base, timeline, read))}
-            if not found:
-                break
-            faults |= found
+    faults: list[str] = []
+    cold: list[str] = []
+
+    def unusable(timeline: Timeline, heirs: set[Entry]) -> set[Entry]:
+        found = set()
+        for base in sorted(heirs, reverse=True):
+            try:
+                if fault := _fault(base, timeline, read):
+                    faults.append(fault)
+                    found.add(base)
+            except ColdObject as error:
+                cold.append(str(error))
+                return found | timeline.bases_until(base)  # they became cold before this one
+        return found
+
+    for timeline in (each.timeline for each in lines if only in {0, each.number}):
+        usable = timeline
+        old = expendable([usable], now_ms, policy)
+        while found := unusable(usable, _heirs(usable, old)):
+            usable = usable.without(found)
+            old = expendable([usable], now_ms, policy)
         entries += old
-    return Pruning(entries, list(faults.values()))
+    return Pruning(entries, faults, cold, now_ms)
 
 
 def prune(objects: Objects, plan: Pruning) -> None:

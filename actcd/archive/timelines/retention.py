@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.archive.timelines.upkeep import IDLE_BASE_EVERY_MS
+from actcd.core.backup_ages import counted_ages
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
@@ -25,6 +28,22 @@ class Policy(NamedTuple):
     """One base for each hour; likewise the next two."""
     daily: float = 365.0
     weekly: float = 0.0
+
+
+def counted_now_ms(timelines: Iterable[Timeline], now_ms: int, policy: Policy) -> int:
+    """Return the time from which ages count: *now_ms*, less the long gaps among the recent segments of all *timelines*.
+
+    Such a gap is an outage, or a clock that was set ahead. Gaps before `policy.detail` count in full, because pruning
+    itself makes them.
+    """
+    times_ms = [entry.time_ms for timeline in timelines for entry in timeline.entries if entry.time_ms <= now_ms]
+    times_ms.sort(reverse=True)
+    counted_ms = now_ms
+    for time_ms, age_ms in zip(times_ms, counted_ages(times_ms, now_ms, IDLE_BASE_EVERY_MS), strict=True):
+        counted_ms = time_ms + int(age_ms)
+        if age_ms > policy.detail * DAY_MS:
+            break
+    return counted_ms
 
 
 def expendable(timelines: Iterable[Timeline], now_ms: int, policy: Policy) -> list[Entry]:

@@ -77,7 +77,12 @@ class WriterLock:
         elif self._behind_s is None:
             self._behind_s = now_s
         is_behind = self._behind_s is not None and now_s - self._behind_s >= claim.within_s
-        return is_behind or now_s - self._changed_s >= STALE_S + (RENEW_S_MAX if self.is_frozen else 0)
+        return is_behind or self._is_stale(now_s)
+
+    def has_other_writer(self, now_s: float) -> bool:
+        """Return whether another writer holds the lock and was recently active, as far as `is_free` has seen."""
+        claim = self.claim
+        return not (claim is None or claim.is_released or claim.process == self._process or self._is_stale(now_s))
 
     def take(self, now_s: float) -> bool:
         """Take the lock after `is_free`. Return False if another writer was faster."""
@@ -105,6 +110,9 @@ class WriterLock:
         if self._is_own():
             with suppress(ObjectExists):
                 self._write(now_s, progress, is_released=True)
+
+    def _is_stale(self, now_s: float) -> bool:
+        return now_s - self._changed_s >= STALE_S + (RENEW_S_MAX if self.is_frozen else 0)
 
     def _is_own(self) -> bool:
         self.claim = self._claims.read()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.errors import NotSupportedForLearner
 
@@ -16,14 +16,19 @@ if TYPE_CHECKING:
 _REPEATED_MS: Final = 60_000
 
 
+class _Logged(NamedTuple):
+    text: str
+    delays_backup: bool
+    time_ms: int
+
+
 class ErrorLog:
     """The last error of each job."""
 
     def __init__(self, logger: structlog.stdlib.BoundLogger, clocks: Callable[[], Now]) -> None:
         self._logger = logger
         self._clocks = clocks
-        self._errors: dict[str, tuple[str, int]] = {}
-        """The text and the time at which it was logged, by job."""
+        self._errors: dict[str, _Logged] = {}
         self.failure_count = 0
 
     def __contains__(self, job: str) -> bool:
@@ -35,19 +40,23 @@ class ErrorLog:
     @property
     def current(self) -> str:
         """The error of the job that has failed for the longest time; empty if all jobs work."""
-        return next((text for text, _ in self._errors.values()), "")
+        return next((each.text for each in self._errors.values()), "")
 
-    def note(self, job: str, error: Exception) -> None:
+    def note(self, job: str, error: Exception, *, delays_backup: bool = True) -> None:
         """Record that *job* has failed."""
         text, now_ms = str(error), self._clocks().monotonic_ms
         self.failure_count += 1
-        before, logged_ms = self._errors.get(job, ("", 0))
-        if text != before or now_ms - logged_ms >= _REPEATED_MS:
-            self._errors[job] = text, now_ms
-            if NotSupportedForLearner.text.removeprefix("etcdserver: ") in text:
-                self._logger.info("this member writes the archive only after its promotion", job=job)
-            else:
-                self._logger.error("the archive is interrupted", job=job, error=text)
+        before = self._errors.get(job)
+        is_same = before and before.text == text and before.delays_backup == delays_backup
+        if before and is_same and now_ms - before.time_ms < _REPEATED_MS:
+            return
+        self._errors[job] = _Logged(text, delays_backup, now_ms)
+        if NotSupportedForLearner.text.removeprefix("etcdserver: ") in text:
+            self._logger.info("this member writes the archive only after its promotion", job=job)
+        elif delays_backup:
+            self._logger.error("the archive is interrupted", job=job, error=text)
+        else:
+            self._logger.warning("a job of the archive has failed", job=job, error=text)
 
     def keep_only(self, job: str) -> None:
         """Forget the errors of all other jobs, which have ended."""

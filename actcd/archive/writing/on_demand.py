@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.archive.errors import OtherHistory
-from actcd.archive.format.catalog import Catalog
 from actcd.archive.format.encryption import Recipients
 from actcd.archive.format.layout import Stamp
 from actcd.archive.timelines.identity import ensure_archive
 from actcd.archive.timelines.lineage import lines_of
+from actcd.archive.timelines.recent import list_recent
 from actcd.archive.writing.recognition import check_encryption, check_position, find_timeline
 from actcd.archive.writing.snapshots import SegmentMaker
 from actcd.archive.writing.source import cluster_and_revision
@@ -28,7 +28,7 @@ def add_base(source: Source, objects: Objects, options: Options, wall_ms: Callab
     recipients = Recipients(options.encrypt_to) if options.encrypt_to else None
     ensure_archive(objects, cluster_and_revision(source)[0], "", may_create=False)
     try:
-        tip = find_timeline(source, objects, lines_of(objects, Catalog.of(objects.list())))
+        tip = find_timeline(source, objects, lines_of(objects, list_recent(objects)))
     except OtherHistory as error:
         raise OtherHistory(
             f"{objects.url} has no timeline of this store, which only a writer begins: {error}"

@@ -13,7 +13,7 @@ from __future__ import annotations
 from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.archive.errors import BrokenTimeline, DamagedSegment, OtherHistory
+from actcd.archive.errors import BrokenTimeline, ColdObject, DamagedSegment, OtherHistory, Unreadable
 from actcd.archive.format.base import auth_version_in
 from actcd.archive.format.digests import digests_of, first_difference
 from actcd.archive.format.layout import Position
@@ -130,17 +130,24 @@ def _replay(source: Source, first: int, last: int) -> tuple[dict[int, int], int]
 
 
 def read_tip(objects: Objects, line: Line) -> Tip:
-    """Return the end of *line* according to its newest readable segment. Raises ObjectsError."""
+    """Return the end of *line* according to its newest undamaged segment. Raises ObjectsError.
+
+    A cold segment gives no digests, so the store is compared as if it had compacted those revisions.
+    """
     progress = (line.claim or Claim()).progress
     positions = [progress.position, line.origin.position if line.origin else Position()]
     entries = (*line.timeline.bases, *line.timeline.changes)
     for entry in sorted(entries, key=lambda each: (each.last_revision, each.time_ms), reverse=True):
-        with suppress(DamagedSegment):
+        try:
             segment = objects.segment(entry.path, entry.size_bytes)
             position = max(*positions, segment.stamp.position)
             known = Landmarks(entry.last_revision, position, segment.window(entry.last_revision))
             auth = max(filter(None, (*segment.stamp.auth, progress.auth)), default=None)
             return Tip(line, known, segment.stamp.chain, segment.encrypted, auth)
+        except DamagedSegment:
+            continue
+        except ColdObject:
+            return Tip(line, Landmarks(entry.last_revision, max(positions), {}))
     return Tip(line, Landmarks(0, max(positions), {}))
 
 
@@ -205,7 +212,7 @@ def _with_added_claim(objects: Objects, tip: Tip) -> Tip:
     """Return *tip* with the raft log position of the newest added claim, if that position is later.
 
     In a write-once bucket, only added claims record the position of an idle store. `read_tip` does not read them,
-    because it runs every few seconds, and finding the newest one lists them all.
+    because it runs every few seconds, and finding the newest one takes several listings.
     """
     claimed = (read_added_claim(objects, tip.line.number) or Claim()).progress.position
     return tip._replace(known=tip.known._replace(position=max(tip.known.position, claimed)))
@@ -264,5 +271,5 @@ def archived_auth(objects: Objects, line: Line) -> AuthVersion | None:
     entry = line.timeline.auth_at(line.timeline.last_revision)
     try:
         return auth_version_in(objects.segment(entry.path, entry.size_bytes)) if entry else None
-    except DamagedSegment:
+    except Unreadable:
         return None

@@ -11,6 +11,7 @@ from actcd.archive.timelines.addresses import read_peer_urls
 from actcd.archive.timelines.identity import Refused, read_identity, set_owner
 from actcd.archive.timelines.lineage import Line, lines_of
 from actcd.archive.timelines.origin import origin_path
+from actcd.archive.timelines.recent import list_recent
 from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S
 from actcd.archive.writing.recognition import find_timeline, new_origin
 from actcd.core.membership.succession import are_related
@@ -38,7 +39,7 @@ def predecessor_in(
         owner_id = read_identity(objects).owner_id
     except NoSuchObject:
         return None
-    catalog = Catalog.of(objects.list())
+    catalog = list_recent(objects)
     is_here = any(are_related(owner_id, it) for it in cluster_ids)
     if not is_here and _are_written(objects, catalog.timelines, sleep):
         return None
@@ -55,7 +56,7 @@ def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float]
 
     Raises ArchiveError and EtcdError.
     """
-    lines = lines_of(objects, Catalog.of(objects.list()))
+    lines = lines_of(objects, list_recent(objects))
     try:
         own = find_timeline(source, objects, lines).line
     except OtherHistory:
@@ -63,7 +64,7 @@ def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float]
     others = [each for each in lines if each is not own]
     if _are_written(objects, [each.timeline for each in others], sleep):
         raise Refused(f"another running cluster is being archived in {objects.url}: stop it first. Nothing was changed")
-    lines = lines_of(objects, Catalog.of(objects.list()))  # writers may have added their last changes meanwhile
+    lines = lines_of(objects, list_recent(objects))  # writers may have added their last changes meanwhile
     new = new_origin(source, [each for each in lines if own is None or each.number != own.number], now_ms)
     set_owner(objects, lines, new.cluster_id)
     if own is not None:
@@ -84,7 +85,7 @@ def _are_written(objects: Objects, timelines: Sequence[Timeline], sleep: Callabl
     waited_s = changed_s = 0.0
     while timelines:
         ends = [_end_of(objects, each) for each in timelines]
-        is_held = any(each.claim and not each.claim.is_released for each in ends)
+        is_held = any(each.is_held for each in ends)
         if (found := [(each.claim, each.timeline.last_revision) for each in ends]) != seen:
             seen, changed_s = found, waited_s
         if is_held and changed_s >= STALE_S:

@@ -10,7 +10,7 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from actcd.archive.errors import NoSuchObject
+from actcd.archive.errors import ColdObject, NoSuchObject
 from actcd.archive.moments import show_moment
 from actcd.archive.timelines.identity import Refused, read_identity
 from actcd.archive.timelines.writer_lock import STALE_S
@@ -31,8 +31,8 @@ _WAIT_S_MAX: Final = 120.0
 
 
 def owner_of(archive: Archive) -> int:
-    """Return the id of the archive's cluster; 0 if `archive.json` has expired or is damaged."""
-    with suppress(NoSuchObject, Refused):
+    """Return the id of the archive's cluster; 0 if `archive.json` has expired or is unreadable."""
+    with suppress(ColdObject, NoSuchObject, Refused):
         return read_identity(archive.objects).owner_id
     return 0
 

@@ -18,7 +18,7 @@ from actcd.cli.archive.common import (
     URL,
     described,
     filled_option,
-    opened,
+    opened_for_state,
     place,
     print_note,
     reported,
@@ -116,7 +116,7 @@ def chosen_state(
 
 
 def _prepared(given: Invocation, url: str, folder: Path, target: Path, progress: Progress) -> Plan:
-    plan = chosen_state(opened(url, given), given, folder, progress)
+    plan = chosen_state(opened_for_state(url, given), given, folder, progress)
     point, size = plan.point, plan.size
     put_line(
         f"restoring {described(point)} to {target}: {size.key_count} keys, {size.row_count} revisions of keys, "

@@ -17,7 +17,7 @@ from actcd.cli.archive.common import (
     URL,
     YES,
     described,
-    opened,
+    opened_for_state,
     place,
     reported,
 )
@@ -59,7 +59,7 @@ def _restore_keys(given: Invocation) -> None:
             EXIT_BAD_ARGUMENTS,
         )
     with reported(), client_of(given) as client:
-        archive = opened(url, given)
+        archive = opened_for_state(url, given)
         header = client.call(LEASE_LEASES, LeaseLeasesRequest()).header
         if not given[_OTHER_CLUSTER]:
             _check_owner(archive, header.cluster_id)

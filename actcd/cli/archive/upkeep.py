@@ -15,9 +15,21 @@ from actcd.archive.moments import show_moment
 from actcd.archive.reading.copies import Copies
 from actcd.archive.reading.restoring import prepare
 from actcd.archive.reading.verify import verify
+from actcd.archive.timelines.lineage import lines_of
 from actcd.archive.timelines.pruning import plan_pruning, prune
 from actcd.archive.timelines.retention import DAY_MS, Policy
-from actcd.cli.archive.common import IDENTITY, KEEP_FLAGS, TIMELINE, URL, YES, described, opened, place, reported
+from actcd.cli.archive.common import (
+    IDENTITY,
+    KEEP_FLAGS,
+    TIMELINE,
+    URL,
+    YES,
+    described,
+    opened,
+    place,
+    print_note,
+    reported,
+)
 from actcd.cli.client.connection import Method
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import DISCOVERY_SRV, ENDPOINTS, GLOBAL, client_of
@@ -29,6 +41,7 @@ from actcd.files.unfinished import unfinished_folder
 from actcd.proto.rpc_pb2 import HashKVRequest, HashKVResponse
 
 if TYPE_CHECKING:
+    from actcd.archive.format.catalog import Entry
     from actcd.archive.reading.restoring import Plan
     from actcd.cli.tools.commands import Invocation
 
@@ -42,8 +55,15 @@ def _prune(given: Invocation) -> None:
     now_ms = int(time.time() * 1000)
     with reported():
         archive = opened(url, given)
-        plan = plan_pruning(archive.objects, archive.listing.lines, now_ms, policy)
-        sys.stderr.writelines(f"warning: {fault}; the segments before it are kept\n" for fault in plan.faults)
+        lines = lines_of(archive.objects, archive.catalog)
+        plan = plan_pruning(archive.objects, lines, now_ms, policy, given[TIMELINE])
+        for reason in (*plan.faults, *plan.cold):
+            sys.stderr.write(f"warning: {reason}; the segments before it are kept\n")
+        if plan.now_ms < now_ms:
+            print_note(
+                f"ages count from {show_moment(plan.now_ms)}, because nothing was archived for days, or the date is "
+                "wrong"
+            )
         old = plan.entries
         if not old:
             put_line("there is nothing to remove")
@@ -51,7 +71,7 @@ def _prune(given: Invocation) -> None:
         bases = [entry for entry in old if entry.kind == BASE]
         changes = [entry for entry in old if entry.kind != BASE]
         if changes:
-            since = show_moment(now_ms - int(policy.detail * DAY_MS))
+            since = show_moment(plan.now_ms - int(policy.detail * DAY_MS))
             put_line(
                 f"{len(changes)} segments of changes, {human_size(sum(each.size_bytes for each in changes))}: moments "
                 f"before {since} can then be restored only where a base remains"
@@ -70,11 +90,12 @@ def _prune(given: Invocation) -> None:
 def _verify(given: Invocation) -> None:
     url, _ = place(given)
     faults = []
+    cold: set[Entry] = set()
     with reported(), Progress() as progress, unfinished_folder(Path(tempfile.gettempdir())) as folder:
         archive = opened(url, given)
         copies = Copies(archive.objects, folder)
         for timeline in archive.timelines:
-            for fault in verify(archive.listing, timeline.number, copies, progress):
+            for fault in verify(archive.listing, timeline.number, copies, progress, cold):
                 faults.append(fault)
                 progress.clear()
                 put_line(fault)
@@ -89,6 +110,12 @@ def _verify(given: Invocation) -> None:
         if (given[_LIVE] or given[DISCOVERY_SRV]) and not faults:
             progress.clear()
             put_line(_compared(plan, given))
+    if cold:
+        newest = max(cold, key=lambda each: each.time_ms)
+        raise CommandError(
+            f"{url}: {len(cold)} segments, up to {newest.path}, are in cold storage and were not verified. The others "
+            f"have {len(faults) or 'no'} faults"
+        )
     if faults:
         raise CommandError(f"{url} has {len(faults)} faults")
     put_line(f"{url}: all segments are complete, and have the hashes of the source")

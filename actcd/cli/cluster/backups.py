@@ -10,7 +10,16 @@ from actcd.archive.buckets.places import read_place
 from actcd.archive.format import catalog
 from actcd.archive.moments import show_moment
 from actcd.archive.writing.takeover import predecessor_in
-from actcd.cli.archive.common import AT, BEFORE_DELETE, IDENTITY, REVISION, TIMELINE, checked_url, described, opened
+from actcd.cli.archive.common import (
+    AT,
+    BEFORE_DELETE,
+    IDENTITY,
+    REVISION,
+    TIMELINE,
+    checked_url,
+    described,
+    opened_for_state,
+)
 from actcd.cli.archive.points import is_foreign, owner_of
 from actcd.cli.archive.restore import OLD_USERS, chosen_state, save_state
 from actcd.cli.data.recover import save_stopped, shortcomings
@@ -88,7 +97,7 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
     url = checked_url(source)
     if local := read_place(url).folder:
         check_archive_folder(Path(local))
-    archive = opened(url, given)
+    archive = opened_for_state(url, given)
     owner_id = owner_of(archive)
     with Progress() as progress:
         plan = chosen_state(

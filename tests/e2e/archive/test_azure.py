@@ -16,6 +16,7 @@ from actcd.archive.errors import ObjectExists, ObjectsError
 from actcd.archive.format.catalog import Catalog
 from tests.e2e.archive.recordings import assert_equal, recording
 from tests.e2e.harness import ROOT, reserve_port, wait_for
+from tests.support.listings import assert_lists_in_pages
 
 PROGRAM = ROOT / "build" / "azurite" / "node_modules" / ".bin" / "azurite-blob"
 ACCOUNT, SECRET = "tester", b"tester-secret"
@@ -81,3 +82,7 @@ def test_a_refused_request_names_the_remedy(options):
     for request in (wrong.list, lambda: wrong.get("a"), lambda: wrong.put("a", b"")):
         with pytest.raises(ObjectsError, match=r"^az://backups/x refuses access: check the credentials: .*$"):
             request()
+
+
+def test_objects_are_listed_in_pages(options):
+    assert_lists_in_pages(open_objects("az://backups/etcd", options=options))

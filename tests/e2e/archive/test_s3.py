@@ -23,6 +23,7 @@ from tests.e2e.archive.restores import restore
 from tests.e2e.client import connect
 from tests.e2e.harness import ACTCD, ROOT, Server, actcd, reserve_port, running, wait_for
 from tests.e2e.s3 import S3Server, needs_s3
+from tests.support.listings import assert_lists_in_pages
 
 pytestmark = [pytest.mark.e2e, pytest.mark.archive, pytest.mark.long, needs_s3]
 
@@ -232,3 +233,7 @@ def test_a_refused_request_names_the_remedy(bucket):
         ObjectsError, match=r"^s3://others/x cannot be reached: http://127.0.0.1:\d+: Connection refused$"
     ):
         open_objects("s3://others/x", options=options).get("archive.json")
+
+
+def test_objects_are_listed_in_pages(bucket):
+    assert_lists_in_pages(open_objects(URL, options=bucket.options))

@@ -1,9 +1,15 @@
-"""A bucket in memory that denies, expires, delays and damages."""
+"""A bucket in memory that denies, expires, delays, throttles and damages, and counts its requests."""
+
+from bisect import bisect_right
+from collections import Counter
 
 from actcd.archive.buckets.objects import Objects
-from actcd.archive.errors import Denied, NoSuchObject, ObjectExists, ObjectsError
+from actcd.archive.buckets.retries import Retries
+from actcd.archive.errors import Busy, ColdObject, Denied, NoSuchObject, ObjectExists, ObjectsError
 from actcd.archive.format.catalog import Catalog, parse
 
+TIMEOUT_S = 30
+LISTED_COUNT_MAX = 100_000
 _UNRECORDED_ENTRIES = 30
 """Writers read the index of the raft log only at intervals."""
 
@@ -15,8 +21,17 @@ class SimulatedBucket:
         self.written_s = {}
         self.is_down = self.denies_deletes = self.denies_overwrites = False
         self.delay_chance = 0.0
+        self.busy_until_s = 0.0
+        self.page_count = Objects.page_count
+        self.versions = Counter()
+        self.versions_max = None
+        self.refuses_upload = lambda _path: False
+        self.cold = set()
+        self.old_names = []
+        """Sorted sequences of further names, which only appear in listings. They stand for earlier days."""
+        self.counts = Counter()
         self.harmed_s = None
-        """When an object was last damaged, or has expired."""
+        """When an object was last damaged, or has expired or become cold."""
         self.began_s = {}
         """By timeline."""
         self.stores = {}
@@ -40,8 +55,28 @@ class SimulatedBucket:
             data[chance.randrange(len(data))] ^= 1
         self.objects[path], self.harmed_s = bytes(data), self.scheduler.now_s
 
+    def is_at_limit(self, path):
+        return self.versions_max is not None and self.versions[path] >= self.versions_max
+
+    @property
+    def has_frozen_lock(self):
+        return self.denies_overwrites or any(self.is_at_limit(f"{each:04}/writer.json") for each in self.began_s)
+
+    def names(self, folder, after, count_max):
+        """Return the first names of a listing."""
+        found = [path for path in self.objects if path.startswith(folder) and path > after]
+        for old in self.old_names:
+            if old[0].startswith(folder):
+                indexes = range(bisect_right(old, after), len(old))
+                found += [old[index] for index in indexes[:count_max]]
+        return sorted(found)[:count_max]
+
+    def older_than(self, age_s):
+        return [path for path in self.objects if self.scheduler.now_s - self.written_s[path] > age_s]
+
     def expire(self, age_s):
-        for path in [each for each in self.objects if self.scheduler.now_s - self.written_s[each] > age_s]:
+        for path in self.older_than(age_s):
+            del self.versions[path]
             del self.objects[path]
             self.harmed_s = self.scheduler.now_s
         for timeline in self.began_s.keys() - {each.number for each in Catalog.of(Access(self).list()).timelines}:
@@ -52,15 +87,26 @@ class SimulatedBucket:
 class Access(Objects):
     """The bucket as one process sees it. *store* returns the store of a writer."""
 
-    def __init__(self, bucket, store=None, *, slow_s=0.0):
+    def __init__(self, bucket, store=None, *, slow_s=0.0, on_wait=lambda _: None):
         super().__init__("simulated:")
         self._bucket = bucket
         self._store = store
         self._slow_s = slow_s
         """One request of a reader takes this long."""
+        self._retries = Retries(TIMEOUT_S, on_wait, lambda: bucket.scheduler.now_s, bucket.scheduler.run)
+        self.page_count = bucket.page_count
 
     def _request(self):
+        if self._store is None:
+            self._retries.run(self._attempt)
+        else:
+            self._attempt()
+
+    def _attempt(self):
         bucket, scheduler = self._bucket, self._bucket.scheduler
+        bucket.counts["requests"] += 1
+        if scheduler.now_s < bucket.busy_until_s:
+            raise Busy("SlowDown")
         if self._store is None:
             if self._slow_s and scheduler.chance.random() < 0.15:
                 slow_s, self._slow_s = self._slow_s, 0.0
@@ -72,17 +118,30 @@ class Access(Objects):
 
     def list(self, folder="", after=""):
         self._request()
-        return [
-            (path, len(data)) for path, data in self._bucket.objects.items() if path.startswith(folder) and path > after
-        ]
+        bucket = self._bucket
+        names = bucket.names(folder, after, LISTED_COUNT_MAX)
+        assert len(names) < LISTED_COUNT_MAX, "the old days are listed"
+        bucket.counts["requests"] += len(names) // self.page_count
+        return [(path, len(bucket.objects.get(path, b""))) for path in names]
+
+    def page(self, folder="", after=""):
+        self._request()
+        return self._bucket.names(folder, after, self.page_count)
+
+    def folders(self):
+        self._request()
+        return {path.partition("/")[0] for path in self._bucket.objects if "/" in path}
 
     def size(self, path):
-        return len(self.get(path))
-
-    def get(self, path):
         self._request()
         if path not in self._bucket.objects:
             raise NoSuchObject(f"{path} does not exist")
+        return len(self._bucket.objects[path])
+
+    def get(self, path):
+        self.size(path)
+        if path in self._bucket.cold:
+            raise ColdObject.of(self.url, path)
         return self._bucket.objects[path]
 
     def get_range(self, path, start, size_bytes):
@@ -90,11 +149,16 @@ class Access(Objects):
 
     def put(self, path, data, *, is_new=False):
         data, bucket = data if isinstance(data, bytes) else data.read_at(0, 1 << 40), self._bucket
+        bucket.counts["uploaded bytes"] += len(data)
         self._request()
         if is_new and path in bucket.objects:
             raise ObjectExists(f"{path} exists")
         if bucket.denies_overwrites and path in bucket.objects:
             raise Denied(f"{path} is retained")
+        if bucket.refuses_upload(path) or (path.endswith("writer.json") and bucket.is_at_limit(path)):
+            raise ObjectsError(f"{path} is refused")
+        bucket.versions[path] += 1
+        bucket.cold.discard(path)
         bucket.objects[path], bucket.written_s[path] = data, bucket.scheduler.now_s
         if path[:4].isdigit():
             bucket.began_s.setdefault(int(path[:4]), bucket.scheduler.now_s)

@@ -17,6 +17,8 @@ class Scheduler:
     def __init__(self, chance):
         self.chance = chance
         self.now_s = 0.0
+        self.ahead_ms = 0
+        """The error of all wall clocks."""
         self.depth = 0
         self.current = None
         """The mailbox of the actor that is running."""
@@ -25,7 +27,7 @@ class Scheduler:
         self._order = count()
 
     def clocks(self):
-        return Now(self.wall_ms(self.now_s), int(self.now_s * 1000))
+        return Now(self.wall_ms(self.now_s) + self.ahead_ms, int(self.now_s * 1000))
 
     @staticmethod
     def wall_ms(time_s):

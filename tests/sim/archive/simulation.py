@@ -62,16 +62,18 @@ class Writer:
     def __init__(self, simulation, name, endpoint, *, has_user):
         self.name, self.endpoint, self.has_user = name, endpoint, has_user
         self.process = Process(simulation.scheduler, self._sent)
+        self.log = []
         self._recorded = endpoint.store
         self._source = SimulatedSource(simulation.scheduler, endpoint, has_user=has_user)
 
         def log(_logger, level, fields):
             if fields["event"] == "recording changes":
                 self._recorded = endpoint.store
+            self.log.append((level, fields["event"]))
             simulation.say(f"    {name} {level}: {fields}")
             raise structlog.DropEvent
 
-        options = Options(name, 4.0, BASE_EVERY_S, prune=POLICY if simulation.writers_prune else None)
+        options = Options(name, 4.0, BASE_EVERY_S, prune=simulation.policy if simulation.writers_prune else None)
         world = World(
             self._source,
             Access(simulation.bucket, lambda: self._recorded),
@@ -111,6 +113,7 @@ class Simulation:
         self.bucket.denies_deletes = chance.random() < 0.25
         self.bucket.denies_overwrites = self.bucket.denies_deletes and chance.random() < 0.3
         self.writers_prune = not self.bucket.denies_deletes and chance.random() < 0.2
+        self.policy = POLICY
         self.numbers = count(1)
         self.production = Endpoint(Store("first", 0.0))
         self.has_successors, self.has_script = chance.random() < 0.5, chance.random() < 0.5
@@ -151,17 +154,19 @@ class Simulation:
             self.scheduler.run(30)
             yield self
 
+    def events(self):
+        return (
+            *(self.wipe, self.restore, self.restore, self.drill, self.copy_disk, self.copy_disk, self.end_others),
+            *(self.restart_writer, self.pause_writer, self.store_outage, self.compact, self.change_users),
+            *(self.bucket_outage, self.delay, self.damage, self.expire, self.prune, self.prune, self.rest),
+            *(self.adopt, self.adopt),
+        )
+
     def run(self):
         with self.started():
-            events = (
-                *(self.wipe, self.restore, self.restore, self.drill, self.copy_disk, self.copy_disk, self.end_others),
-                *(self.restart_writer, self.pause_writer, self.store_outage, self.compact, self.change_users),
-                *(self.bucket_outage, self.delay, self.damage, self.expire, self.prune, self.prune, self.rest),
-                *(self.adopt, self.adopt),
-            )
             for number in range(EVENT_COUNT):
                 self.chance = random.Random(f"{self._seed} event {number}")
-                event, pause_s = self.chance.choice(events), self.chance.choice((3, 20, 70, 160))
+                event, pause_s = self.chance.choice(self.events()), self.chance.choice((3, 20, 70, 160))
                 self.say(event.__name__)
                 event()
                 self.scheduler.run(pause_s)
@@ -182,7 +187,8 @@ class Simulation:
             each.process.paused_until_s <= self.now_s and (each.has_user or not store.auth.is_enabled)
             for each in self._of(self.production)
         )
-        if not (store.is_up and has_writer) or bucket.is_down or (bucket.denies_overwrites and not self._is_busy):
+        is_unreachable = bucket.is_down or self.now_s < bucket.busy_until_s
+        if not (store.is_up and has_writer) or is_unreachable or (bucket.has_frozen_lock and not self._is_busy):
             self._mute_s = self.now_s
 
     def _start(self, name, endpoint, *, has_user=True):
@@ -335,8 +341,8 @@ class Simulation:
 
     # -- checks ------------------------------------------------------------------------------------------------------
 
-    def _restore(self, at=None, timeline=0, slow_s=0.0):
-        archive = Archive(Access(self.bucket, slow_s=slow_s), timeline=timeline)
+    def _restore(self, at=None, timeline=0, slow_s=0.0, kind=Archive):
+        archive = kind(Access(self.bucket, slow_s=slow_s), timeline=timeline)
         with tempfile.TemporaryDirectory(dir=self._folder) as folder:
             plan = prepare(archive, archive.point(at), Path(folder), lambda *_: None)
             auth = auth_version_of(dict(plan.state.buckets())["auth"])

@@ -1,14 +1,17 @@
 """The simulation finds each of these faults when it is put into the code. Run by `make test-archive`."""
 
+from functools import partial
+
 import pytest
 
 from actcd.archive.format import joins
 from actcd.archive.reading import archive as reading
 from actcd.archive.reading import listing, restoring
-from actcd.archive.timelines import lineage, pruning
+from actcd.archive.timelines import claims, lineage, pruning, recent
 from actcd.archive.writing import recognition
-from actcd.archive.writing.jobs import lock, maintain, session, writer
+from actcd.archive.writing.jobs import bases, lock, maintain, session, writer
 from actcd.archive.writing.source import cluster_and_revision
+from tests.sim.archive import costs
 from tests.sim.archive.simulation import Simulation
 
 SEED_COUNT = 150
@@ -119,3 +122,21 @@ def test_a_planted_fault_is_found(plant, first_seed):
     else:
         pytest.fail(f"{SEED_COUNT} seeds have not found it")
     Simulation(seed).run()
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "planted", "check"),
+    [
+        (recent, "_start_before", lambda *_: 0, costs.check_age),
+        (pruning, "counted_now_ms", lambda _timelines, now_ms, _policy: now_ms, costs.check_wrong_date),
+        (claims, "_LASTING_COUNT", 10**9, partial(costs.check_fault, fault="the lock")),
+        (bases, "_LARGE_RETRY_S_MAX", 0, partial(costs.check_fault, fault="bases")),
+        (maintain, "replace_identity", lambda *_: None, partial(costs.check_fault, fault="cold storage")),
+    ],
+)
+@pytest.mark.archive
+def test_a_planted_fault_in_a_bucket_with_rules_is_found(monkeypatch, owner, name, planted, check):
+    """test_rules.py runs the same seed without it."""
+    monkeypatch.setattr(owner, name, planted)
+    with pytest.raises(AssertionError):
+        check(0)

@@ -14,6 +14,7 @@ import pytest
 
 from actcd.archive import Archive
 from actcd.archive.buckets.objects import Folder
+from actcd.archive.errors import ColdObject
 from actcd.archive.format.layout import Position, Stamp
 from actcd.archive.moments import show_moment
 from actcd.archive.timelines.writer_lock import Progress, WriterLock
@@ -116,6 +117,39 @@ def test_old_segments_are_pruned_only_on_request(source, tmp_path, capsys):
     run("prune", tmp_path / "archive", "--yes")
     assert segments(tmp_path, "changes") == []
     run("verify", tmp_path / "archive")
+
+
+def test_a_date_far_ahead_prunes_nothing_until_the_writer_has_been_stopped(source, tmp_path, capsys):
+    source.save()
+    lock = WriterLock(source.objects, 1, "writer", "process")
+    assert lock.take(0)
+    run("prune", tmp_path / "archive", "--yes")
+    assert "or the date is wrong" in capsys.readouterr().err
+    assert len(segments(tmp_path, "changes")) == 2
+    lock.release(1, Progress())
+    run("prune", tmp_path / "archive", "--yes")
+    assert segments(tmp_path, "changes") == []
+
+
+def test_a_cold_base_is_neither_a_fault_nor_a_reason_to_delete(source, tmp_path, capsys, monkeypatch):
+    cold, get_range = source.save().path, Folder.get_range
+
+    def read(objects, path, *arguments):
+        if path == cold:
+            raise ColdObject.of(objects.url, path)
+        return get_range(objects, path, *arguments)
+
+    monkeypatch.setattr(Folder, "get_range", read)
+    run("prune", tmp_path / "archive", "--yes")
+    assert f"{cold} is in cold storage" in capsys.readouterr().err
+    assert [len(segments(tmp_path, kind)) for kind in ("base", "changes")] == [2, 2]
+    run("get", tmp_path / "archive", "a", "--revision=4")
+    assert capsys.readouterr().out == "a\n2\n"
+    source.write((b"a", b"3"))
+    source.save_changes()
+    source.save()
+    run("verify", tmp_path / "archive", code=1)
+    assert "in cold storage and were not verified. The others have no faults" in capsys.readouterr().err
 
 
 def segments(tmp_path, kind):

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, Final, final
 
 from actcd.archive.format.catalog import BASE
-from actcd.archive.writing.jobs.job import Job
+from actcd.archive.writing.jobs.job import Job, upload_pause_s
 from actcd.archive.writing.jobs.messages import BaseArchived, MakeBase
 from actcd.override import override
 
@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.actor import Dispatcher
     from actcd.archive.writing.jobs.job import World
     from actcd.archive.writing.snapshots import SegmentFile, SegmentMaker
+
+_LARGE_RETRY_S_MAX: Final = 600.0
 
 
 @final
@@ -37,6 +39,11 @@ class BaseActor(Job):
     def take(self, message: MakeBase) -> None:
         self._order, self._began_s = message, self.world.now_s()
         self.wake()
+
+    @override
+    def archive_retry_s_max(self) -> float:
+        size_bytes = self._made.entry.size_bytes if self._made else 0
+        return min(max(upload_pause_s(size_bytes), self.retry_s_max), _LARGE_RETRY_S_MAX)
 
     @override
     def step(self) -> None:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple, Protocol, fi
 
 from actcd.actors.runtime.actor import NodeActor
 from actcd.archive.errors import ArchiveError, ObjectsError
-from actcd.archive.writing.jobs.messages import Failed, Recovered
+from actcd.archive.writing.jobs.messages import Failed, Recovered, Retry
 from actcd.client.errors import EtcdError
 from actcd.override import override
 
@@ -26,6 +26,8 @@ if TYPE_CHECKING:
 
 RETRY_S: Final = 0.5
 """Pause after a failed request."""
+_REFUSED_BYTES_PER_S: Final = 128 << 10
+"""The pauses between the attempts of an upload grow until these cause no more traffic than this."""
 
 
 class Host(Protocol):
@@ -59,6 +61,11 @@ class World(NamedTuple):
         return self.clocks().monotonic_ms / 1000
 
 
+def upload_pause_s(size_bytes: int) -> float:
+    """Return the pause between the attempts of an upload that the archive keeps refusing."""
+    return size_bytes / _REFUSED_BYTES_PER_S
+
+
 class _Step(NamedTuple):
     number: int
 
@@ -72,8 +79,7 @@ class Job(NodeActor[object]):
 
     name: ClassVar[str]
     retry_s_max: ClassVar[float] = RETRY_S
-    """Longest pause between failed steps. Pauses double up to it, unless the archive is what fails: then they stay
-    short, so that it catches up as soon as an outage ends."""
+    """Longest pause between failed steps. Pauses double up to it."""
 
     def __init__(self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None]) -> None:
         super().__init__(dispatcher)
@@ -100,7 +106,16 @@ class Job(NodeActor[object]):
 
     def retry_pause_s(self, error: Exception) -> float:
         """Return the pause before a failed step is repeated."""
-        return RETRY_S if isinstance(error, ObjectsError) else min(max(2 * self._retry_s, RETRY_S), self.retry_s_max)
+        limit_s = self.archive_retry_s_max() if isinstance(error, ObjectsError) else self.retry_s_max
+        return max(min(2 * self._retry_s, limit_s), RETRY_S)
+
+    def archive_retry_s_max(self) -> float:
+        """Return the longest pause if the archive fails. It is short, so that the job soon sees an outage end."""
+        return RETRY_S
+
+    def delays_backup(self, error: Exception) -> bool:  # noqa: ARG002 - for subclasses
+        """Return whether the backup may be behind because of the step that has just failed."""
+        return True
 
     @override
     def setup(self) -> None:
@@ -109,14 +124,17 @@ class Job(NodeActor[object]):
     @final
     @override
     def handle(self, message: object) -> None:
-        if not isinstance(message, _Step):
+        if isinstance(message, Retry):
+            if self._retry_s:
+                self.wake()
+        elif not isinstance(message, _Step):
             self.take(message)
         elif message.number == self._number:
             try:
                 pause_s = self.step()
             except (ArchiveError, EtcdError, OSError) as error:
                 pause_s = self._retry_s = self.retry_pause_s(error)
-                self.tell(Failed(self.name, error))
+                self.tell(Failed(self.name, error, self.delays_backup(error)))
             else:
                 if self._retry_s and self.has_recovered():
                     self._retry_s = 0.0

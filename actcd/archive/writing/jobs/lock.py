@@ -12,6 +12,7 @@ from actcd.archive.format.joins import check_last_overlap
 from actcd.archive.timelines.identity import keep_archive
 from actcd.archive.timelines.lineage import Line, lines_of
 from actcd.archive.timelines.origin import origin_path
+from actcd.archive.timelines.recent import list_recent
 from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, WriterLock, read_claim
 from actcd.archive.writing.jobs.job import RETRY_S, Job
 from actcd.archive.writing.jobs.messages import Acquired, Displaced, Release, Released, StandingBy
@@ -100,6 +101,20 @@ class LockActor(Job):
         return RETRY_S
 
     @override
+    def delays_backup(self, error: Exception) -> bool:
+        lock, world = self._lock, self.world
+        if lock is None or not isinstance(error, EtcdError | ObjectsError):
+            return True
+        if self._is_held:  # uploads do not wait for the lock, and report their own failures
+            return False
+        if not lock.has_other_writer(world.now_s()):  # the failed steps may have missed its activity
+            with suppress(ObjectsError):
+                found = self._list_newest(lock)
+                self._newest = found if found.changes else self._newest
+                lock.is_free(world.now_s(), self._archived)
+        return not lock.has_other_writer(world.now_s())
+
+    @override
     def has_recovered(self) -> bool:
         return self._is_held or self._tip is not None
 
@@ -152,7 +167,7 @@ class LockActor(Job):
         if keep_archive(objects, cluster_id, world.clocks().wall_ms, is_first=not self._cluster_id):
             world.logger.info("created an archive", url=objects.url, cluster_id=f"{cluster_id:x}")
         self._cluster_id = cluster_id
-        lines = lines_of(objects, Catalog.of(objects.list()))
+        lines = lines_of(objects, list_recent(objects))
         try:
             tip = find_timeline(world.source, objects, [each for each in lines if each.number > self._broken])
         except OtherHistory as error:
@@ -214,9 +229,10 @@ class LockActor(Job):
         if self._has_written or not lines:
             return False
         ends = lines[-1].origin.ends if lines[-1].origin else {}  # their writers were waited for then
-        claims = [(it.claim, it.timeline.last_revision) for it in lines if it.end_ms != ends.get(it.number)]
-        claims.append((read_claim(self.world.objects, 0), 0))
-        active = [each for each in claims if each[0] is not None and not each[0].is_released]
+        held = [it for it in lines if it.end_ms != ends.get(it.number) and it.is_held]
+        active = [(it.claim, it.timeline.last_revision) for it in held]
+        if of_whole_archive := read_claim(self.world.objects, 0):
+            active.append((of_whole_archive, 0))
         now_s = self.world.now_s()
         if self._activity is None:
             self._first_active_s, self._first_ends = now_s, {each.number: each.end_ms for each in lines}

@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import io
+from collections import Counter
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, final
 
-from actcd.archive.errors import DamagedSegment, Denied
+from actcd.archive.errors import ColdObject, Denied, ObjectsError, Unreadable
 from actcd.archive.format.base import auth_version_in
-from actcd.archive.format.catalog import AUTH, BASE, Catalog, NotCovered, Timeline, changes_from
+from actcd.archive.format.catalog import NotCovered, Timeline
 from actcd.archive.format.joins import agree, check, intact_cover
 from actcd.archive.timelines import upkeep
 from actcd.archive.timelines.addresses import keep_peer_urls
-from actcd.archive.timelines.identity import keep_archive, set_owner
+from actcd.archive.timelines.identity import keep_archive, replace_identity, set_owner
 from actcd.archive.timelines.lineage import candidates, lines_of
 from actcd.archive.timelines.origin import keep_origin, read_origin
+from actcd.archive.timelines.recent import list_recent, list_timeline
 from actcd.archive.timelines.writer_lock import read_claim
 from actcd.archive.writing.jobs.job import Job
 from actcd.archive.writing.jobs.messages import Check, CheckDue, Checked, Doubted
@@ -38,6 +40,8 @@ REREAD_BYTES: Final = 1 << 20
 needs."""
 _REQUEST_BYTES: Final = 64 << 10
 """The size that a small segment counts for in REREAD_BYTES."""
+_MERGE_ATTEMPTS_MAX: Final = 3
+"""Segments stay as they are after this many failed uploads of their merged one, which would only save objects."""
 _DENIED_S: Final = 3600.0
 """Pause of deletions after one was denied."""
 
@@ -53,7 +57,8 @@ class UpkeepActor(Job):
         self._timeline = start.tip.line.number
         self._cluster_id = start.cluster_id
         self._order: Check | None = None
-        self._has_worked = False
+        self._has_checked = self._has_worked = False
+        self._is_identity_cold = False
         self._origin = start.tip.line.origin
         self._revision = start.position.revision
         """The store's revision in the last round."""
@@ -63,12 +68,15 @@ class UpkeepActor(Job):
         """For each other timeline, its last revision in the last listing of the whole archive."""
         self._others: object = None
         """What the timelines before and after this one showed in the last round."""
-        self._first_revision = 0
-        """Changes before this revision are no longer listed: they are merged, and the last state does not need them."""
+        self._first_revision: int | None = start.tip.line.timeline.listed_from
+        """Changes before this revision are no longer listed: they are merged, and the last state does not need them.
+        None: the next round looks for it."""
+        self._failed_merges: Counter[Entry] = Counter()
+        """The number of failed attempts to merge a group, by its last segment."""
         self._read: dict[Entry, Segment] = {}
         """Segments that were read back and are intact, the least recently read first."""
         self._reread_bytes = 0
-        self._damaged: dict[Entry, str] = {}
+        self._unreadable: dict[Entry, str] = {}
         self._replaced: set[Entry] = set()
         """Segments that were superseded a round ago."""
         self._denied_s: float | None = None
@@ -91,27 +99,33 @@ class UpkeepActor(Job):
         return max(ROUND_S / 4, 0.05)
 
     @override
+    def delays_backup(self, error: Exception) -> bool:
+        return not self._has_checked
+
+    @override
     def has_recovered(self) -> bool:
         return self._has_worked
 
     @override
     def step(self) -> float | None:
-        order, self._order, self._has_worked = self._order, None, False
+        order, self._order = self._order, None
+        self._has_checked = self._has_worked = False
         if order is None:
             self.tell(CheckDue())
             return None
         world = self.world
-        if keep_archive(world.objects, self._cluster_id, order.time_ms):
-            world.logger.warning("wrote the missing archive.json again", url=world.objects.url)
+        self._keep_identity(order.time_ms)
         self._origin = keep_origin(world.objects, self._timeline, self._origin)  # before the check, which can fail
         timeline = self._list(self._timeline, self._first_revision)
         cover = self._check(timeline, order)
+        self._has_checked = True
         keep_peer_urls(world.objects, self._timeline, peer_urls(world.source))
         self._check_default()
         self._revision = max(self._revision, order.revision)
-        intact = timeline.without(self._damaged)
+        intact = timeline.without(self._unreadable)
         for group in upkeep.merges(intact, order.time_ms):
-            self._merge(group)
+            if self._failed_merges[group[-1]] < _MERGE_ATTEMPTS_MAX:
+                self._merge(group)
         # If two stores have written, the wider segment may be that of the other one.
         needed = set(cover.changes if cover else intact.changes)
         self._delete({entry: wider for entry, wider in upkeep.superseded(intact).items() if entry not in needed})
@@ -119,36 +133,52 @@ class UpkeepActor(Job):
         self._has_worked = True
         return ROUND_S
 
-    def _list(self, number: int, first_revision: int) -> Timeline:
-        """Return a timeline without the changes that begin before *first_revision*."""
-        objects, folder = self.world.objects, f"{number:04}"
-        listed = objects.list(f"{folder}/{BASE}") + objects.list(f"{folder}/{AUTH}")
-        listed += objects.list(*changes_from(number, first_revision))
-        return Catalog.of(listed).newest if listed else Timeline(number, ())
+    def _keep_identity(self, now_ms: int) -> None:
+        """Write `archive.json` again if the bucket's rules have removed it or made it cold. Each start reads it."""
+        world = self.world
+        try:
+            if keep_archive(world.objects, self._cluster_id, now_ms):
+                world.logger.warning("wrote the missing archive.json again", url=world.objects.url)
+            self._is_identity_cold = False
+        except ColdObject as error:
+            if not self._is_identity_cold:
+                world.logger.warning("an object is in cold storage", error=str(error))
+            self._is_identity_cold = True
+            with suppress(Denied):
+                replace_identity(world.objects, self._cluster_id, now_ms)
+
+    def _list(self, number: int, first_revision: int | None) -> Timeline:
+        return list_timeline(self.world.objects, number, first_revision)
 
     def _segment(self, entry: Entry) -> Segment:
-        """Return a segment that has been read back. Raises DamagedSegment."""
+        """Return a segment that has been read back. Raises Unreadable."""
         if entry not in self._read:
             try:
                 self._read[entry] = check(self.world.objects.segment(entry.path, entry.size_bytes), entry)
-            except DamagedSegment as error:
-                if entry not in self._damaged:
-                    self.world.logger.warning("a segment is damaged", error=str(error))
-                self._damaged[entry] = str(error)
+            except Unreadable as error:
+                if entry not in self._unreadable:
+                    self._warn_of(error)
+                self._unreadable[entry] = str(error)
                 raise
         return self._read[entry]
+
+    def _warn_of(self, error: Unreadable) -> None:
+        if isinstance(error, ColdObject):
+            self.world.logger.warning("an object is in cold storage", error=str(error))
+        else:
+            self.world.logger.warning("a segment is damaged", error=str(error))
 
     def _check(self, timeline: Timeline, order: Check) -> Cover | None:
         """Report whether the last state can be restored, and return its segments. Raises OtherHistory."""
         world = self.world
         confirm_end(world.source, world.objects, timeline)
         self._reread()
-        faults = dict(self._damaged)
+        faults = dict(self._unreadable)
         revision = max(order.revision, timeline.last_revision)
         try:
             cover = intact_cover(timeline, revision, self._segment, faults)
         except NotCovered as error:
-            self._first_revision = 0
+            self._first_revision = None
             self.tell(Checked(f"the last state cannot be restored: {next(iter(faults.values()), error)}", "", 0, False))
             return None
         reason = upkeep.base_reason(timeline.without(faults), order.time_ms, world.options.base_every_s)
@@ -160,13 +190,13 @@ class UpkeepActor(Job):
             reason = "the TTLs of some leases are missing"
         auth = timeline.auth_at(revision)
         before, self._mismatch = self._mismatch, None
-        with suppress(DamagedSegment):
+        with suppress(Unreadable):
             archived = auth_version_in(self._segment(auth or cover.base))
             if order.auth not in {None, archived}:
                 check_users(world.source, archived)
                 self._mismatch = auth
         is_foreign = before is not None and before == self._mismatch
-        is_missing = auth in self._damaged or self._has_lost(timeline) or is_foreign
+        is_missing = auth in self._unreadable or self._has_lost(timeline) or is_foreign
         self.tell(Checked("", reason, cover.base.time_ms, is_missing))
         self._auth = auth
         return cover
@@ -199,13 +229,13 @@ class UpkeepActor(Job):
         )
         if not self._doubt and others == self._others:
             return
-        lines = lines_of(objects, Catalog.of(objects.list()))
+        lines = lines_of(objects, list_recent(objects))
         if not any(each.number == number and each.timeline.bases for each in lines):
             return
         newest = candidates(lines)[-1]
         doubt = newest.doubt() if newest.number == number else f"another store has timeline {newest.number}"
         if not doubt:
-            with suppress(Denied):
+            with suppress(ColdObject, Denied):
                 set_owner(objects, lines, self._cluster_id)
         self._others, self._last_number = others, lines[-1].number
         self._other_ends = {each.number: each.timeline.last_revision for each in lines if each.number != number}
@@ -225,18 +255,26 @@ class UpkeepActor(Job):
                 if last is not None and not _may_merge(last, segment):
                     runs.append([])
                 runs[-1].append(entry)
-            except DamagedSegment:
+            except Unreadable:
                 runs.append([])
-        for run in (each for each in runs if len(each) > 1):
-            out = io.BytesIO()
-            try:
-                upkeep.merge(map(self._segment, run), out.write)
-            except DamagedSegment:  # since it was read back: the next round finds it
-                self._read = {entry: each for entry, each in self._read.items() if entry not in run}
-            else:
-                path = run[-1]._replace(first_revision=run[0].first_revision).path
-                self.world.objects.put_segment(path, out.getvalue())
-                self._damaged = {entry: fault for entry, fault in self._damaged.items() if entry.path != path}
+        for run in runs:
+            if len(run) > 1:
+                try:
+                    self._merge_run(run)
+                except ObjectsError:
+                    self._failed_merges[group[-1]] += 1
+                    raise
+
+    def _merge_run(self, run: list[Entry]) -> None:
+        out = io.BytesIO()
+        try:
+            upkeep.merge(map(self._segment, run), out.write)
+        except Unreadable:  # since it was read back: the next round finds it
+            self._read = {entry: each for entry, each in self._read.items() if entry not in run}
+            return
+        path = run[-1]._replace(first_revision=run[0].first_revision).path
+        self.world.objects.put_segment(path, out.getvalue())
+        self._unreadable = {entry: fault for entry, fault in self._unreadable.items() if entry.path != path}
 
     def _delete(self, superseded: dict[Entry, Entry]) -> None:
         """Delete segments that were superseded a round ago, if their replacements are intact and of the same store."""
@@ -250,9 +288,9 @@ class UpkeepActor(Job):
                 reread.add(wider)
                 self._read.pop(wider, None)
             try:
-                if wider not in self._damaged and agree(self._segment(entry), self._segment(wider)):
+                if wider not in self._unreadable and agree(self._segment(entry), self._segment(wider)):
                     self.world.objects.delete([entry.path])
-            except DamagedSegment:  # if it is the part, and was read back before, the next round finds it
+            except Unreadable:  # if it is the part, and was read back before, the next round finds it
                 self._read.pop(entry, None)
             except Denied as error:
                 if self._denied_s is None:
@@ -262,6 +300,8 @@ class UpkeepActor(Job):
 
     def _forget(self, timeline: Timeline, cover: Cover | None, now_ms: int) -> None:
         """Keep in memory and in listings only what the next round may need."""
+        for entry in self._failed_merges.keys() - set(timeline.changes):
+            del self._failed_merges[entry]
         if cover is None:
             self._read.clear()
             return
@@ -270,7 +310,7 @@ class UpkeepActor(Job):
         self._read = {entry: each for entry, each in self._read.items() if entry in needed or entry in recent}
         open_ = [each for each in timeline.changes if now_ms - each.time_ms < 2 * upkeep.HOUR_MS or each in needed]
         doomed = self._replaced if self._denied_s is None else ()
-        self._first_revision = min((each.first_revision for each in (*open_, *doomed)), default=self._first_revision)
+        self._first_revision = min((each.first_revision for each in (*open_, *doomed)), default=timeline.listed_from)
 
 
 def _may_merge(earlier: Segment, later: Segment) -> bool:

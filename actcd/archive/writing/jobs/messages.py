@@ -44,6 +44,11 @@ class Failed(NamedTuple):
 
     job: str
     error: Exception
+    delays_backup: bool = True
+
+
+class Retry:
+    """To a job: repeat a failed step now, instead of after its pause."""
 
 
 class Recovered(NamedTuple):

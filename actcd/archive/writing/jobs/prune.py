@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
+from actcd.archive.errors import Denied
 from actcd.archive.format.catalog import Catalog
 from actcd.archive.timelines.lineage import lines_of
 from actcd.archive.timelines.pruning import plan_pruning, prune
@@ -27,7 +28,11 @@ class PruneActor(Job):
 
     @override
     def retry_pause_s(self, error: Exception) -> float:
-        return 5 * maintain.ROUND_S
+        return (_ROUNDS if isinstance(error, Denied) else 5) * maintain.ROUND_S
+
+    @override
+    def delays_backup(self, error: Exception) -> bool:
+        return False
 
     @override
     def step(self) -> float:
@@ -37,6 +42,8 @@ class PruneActor(Job):
         plan = plan_pruning(world.objects, lines, world.clocks().wall_ms, world.options.prune)
         for fault in plan.faults:
             world.logger.warning("a segment is damaged", error=fault)
+        for error in plan.cold:
+            world.logger.warning("an object is in cold storage", error=error)
         if plan.entries:
             prune(world.objects, plan)
             size_bytes = sum(each.size_bytes for each in plan.entries)

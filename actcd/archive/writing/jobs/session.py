@@ -126,6 +126,11 @@ class Session:
             needs_choice=self._needs_choice,
         )
 
+    def retry_uploads(self) -> None:
+        """End the pauses after failed uploads, because an outage of the archive has ended."""
+        self._upload.tell(m.Retry())
+        self._bases.tell(m.Retry())
+
     def end(self) -> None:
         """Stop all jobs but the upload, which gets the remaining changes."""
         if not self.is_ending:
@@ -134,6 +139,7 @@ class Session:
             self._recorder.disconnect(self._world.clocks())
             for job in (self._watch, self._bases, self._users, self._upkeep, *self._others):
                 job.stop(block=False)
+            self._upload.tell(m.Retry())
             self._advance()
 
     def close(self) -> None:
@@ -296,7 +302,7 @@ class Session:
             if self._fault_ms is None:
                 self._fault_ms = self._world.clocks().monotonic_ms
             self._errors.note(_CHECK, ArchiveError(checked.fault))
-            self._order_base("segments are missing or damaged")
+            self._order_base("segments are missing or unreadable")
             return
         self._base_ms = checked.base_ms
         if checked.is_auth_missing:

@@ -8,7 +8,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final, final
 
 from actcd.archive.format.catalog import CHANGES, Entry
-from actcd.archive.writing.jobs.job import Job
+from actcd.archive.writing.jobs.job import Job, upload_pause_s
 from actcd.archive.writing.jobs.messages import Packed, Ready, Upload, Uploaded
 from actcd.archive.writing.source import granted
 from actcd.client.errors import EtcdError
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 _PACE: Final = 0.7
 """Fraction of the interval after which the next segment begins. The rest is for its upload."""
+_LARGE_RETRY_S_MAX: Final = 30.0
 _LEASES_S: Final = 5.0
 """Longest delay of a segment by requests for the TTLs of its leases. The remaining TTLs go into the next segment,
 and the next check of the timeline orders a base, in case there is none."""
@@ -49,6 +50,11 @@ class UploadActor(Job):
         self._unpacked.append(message)
         self._due_s = self.world.now_s() + self.world.options.every_s * _PACE
         self.wake()
+
+    @override
+    def archive_retry_s_max(self) -> float:
+        _, data = self._packed[0]
+        return min(upload_pause_s(len(data)), _LARGE_RETRY_S_MAX)
 
     @override
     def step(self) -> float | None:

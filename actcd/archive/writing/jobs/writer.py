@@ -90,12 +90,14 @@ class WriterActor(NodeActor[object]):
             case m.Failed(error=BrokenTimeline()) if self._session is not None:
                 self._fail(self._session, message)
             case m.Failed() if not self._is_stopping:
-                self._errors.note(message.job, message.error)
+                self._errors.note(message.job, message.error, delays_backup=message.delays_backup)
                 if self._session is None:
                     self._errors.keep_only(message.job)
                 self._lag_from_ms = min(self._lag_from_ms, self._world.clocks().monotonic_ms)
             case m.Recovered():
                 self._errors.clear(message.job)
+                if self._session is not None:
+                    self._session.retry_uploads()
             case m.Stop(is_overdue=False):
                 self._stop()
             case m.Stop() | m.Released():
@@ -152,7 +154,7 @@ class WriterActor(NodeActor[object]):
                 self._is_broken = isinstance(error, BrokenTimeline)
             session.end()
         elif not session.is_ending or failed.job == "changes":
-            self._errors.note(failed.job, error)
+            self._errors.note(failed.job, error, delays_backup=failed.delays_backup)
             if isinstance(error, Unavailable) and failed.job in {ProbeActor.name, "session"} and session.is_flushed:
                 session.end()
 

@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from ipaddress import ip_address
 from pathlib import Path
+from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 from cryptography import x509
@@ -16,9 +17,11 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from actcd.archive.buckets import objects as module
+from actcd.archive.buckets import retries
+from actcd.archive.buckets import settings as bucket_settings
 from actcd.archive.buckets.objects import Folder, open_objects
 from actcd.archive.buckets.settings import open_endpoint
-from actcd.archive.errors import ArchiveError, Denied, ObjectExists, ObjectsError
+from actcd.archive.errors import ArchiveError, Busy, ColdObject, Denied, ObjectExists, ObjectsError
 
 URL = "s3://backups/etcd"
 
@@ -223,3 +226,70 @@ def test_a_segment_that_must_not_be_replaced_counts_as_written(server):
     objects.put_segment("a", b"1")
     with pytest.raises(Denied):
         objects.put_segment("b", b"1")
+
+
+def test_keys_that_are_renewed_in_the_file_of_a_profile_are_used(server, monkeypatch, tmp_path):
+    pytest.importorskip("botocore")
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "keys"))
+    (tmp_path / "keys").write_text("[backup]\n")
+    _, credentials = bucket_settings.aws_profile({"AWS_PROFILE": "backup"})
+    for key in ("FIRST", "SECOND"):
+        (tmp_path / "keys").write_text(f"[backup]\naws_access_key_id = {key}\naws_secret_access_key = x\n")
+        assert credentials()["access_key_id"] == key
+    assert not server.requests
+
+
+@pytest.mark.parametrize("refusal", [(403, "InvalidObjectState"), (409, "BlobArchived")])
+def test_cold_storage_is_named(server, refusal):
+    server.refusal = lambda _: refusal
+    with pytest.raises(ColdObject, match=f"{URL}: a is in cold storage"):
+        open_objects(URL).get_range("a", 0, 1)
+
+
+@pytest.mark.parametrize("status", [429, 500, 503])
+def test_a_reader_waits_for_a_busy_server_and_a_writer_does_not(server, monkeypatch, status):
+    monkeypatch.setattr(retries, "_FIRST_PAUSE_S", 0.001)
+    open_objects(URL).put("a", b"1")
+    server.refusal = lambda _: len(server.requests) < 6 and (status, "SlowDown")
+    with pytest.raises(Busy):
+        open_objects(URL).get("a")
+    notes = []
+    assert open_objects(URL, on_wait=notes.append).get("a") == b"1"
+    assert notes == [f"waiting up to 30 s, because {URL} is busy or failing: Refused: SlowDown"]
+
+
+def test_a_reader_waits_for_a_lost_connection_only_after_a_first_response(server, monkeypatch):
+    def drop(_request):
+        if len(server.requests) in {1, 3}:
+            raise ConnectionError
+
+    monkeypatch.setattr(retries, "_FIRST_PAUSE_S", 0.001)
+    server.refusal = drop
+    objects = open_objects(URL, on_wait=lambda _: None)
+    with pytest.raises(ObjectsError, match="cannot be reached"):
+        objects.get("a")
+    objects.put("a", b"1")
+    assert objects.get("a") == b"1"
+
+
+@pytest.mark.parametrize(("names", "request_count"), [("abcdef", 4), ("ebfadc", 6)])
+def test_a_throttled_listing_is_complete_and_resumes_if_it_is_sorted(server, monkeypatch, names, request_count):
+    def respond(request):
+        if len(server.requests) == 3:
+            return 503, "SlowDown"
+        query = dict(parse_qsl(urlsplit(request.path).query))
+        found = [name for name in names if f"etcd/{name}" > query.get("start-after", "")]
+        start = int(query.get("continuation-token", 0))
+        fields = "<Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>"
+        body = "".join(f"<Contents><Key>etcd/{name}</Key>{fields}</Contents>" for name in found[start : start + 2])
+        if found[start + 2 :]:
+            body += f"<NextContinuationToken>{start + 2}</NextContinuationToken>"
+        return 200, f"<ListBucketResult>{body}</ListBucketResult>".encode()
+
+    monkeypatch.setattr(retries, "_FIRST_PAUSE_S", 0.001)
+    server.refusal = respond
+    objects = open_objects(URL, on_wait=lambda _: None)
+    objects.page_count = 2
+    assert objects.list() == [(name, 1) for name in names]
+    assert len(server.requests) == request_count

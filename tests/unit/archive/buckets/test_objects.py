@@ -12,6 +12,7 @@ from actcd.archive.format.catalog import BASE, Entry
 from actcd.archive.writing.snapshots import SegmentFile
 from actcd.files.checksums import ScratchFile
 from tests.support.abandoned import abandoned
+from tests.support.listings import assert_lists_in_pages
 
 
 @pytest.fixture(params=["folder", "bucket"])
@@ -95,3 +96,7 @@ def test_writes_remove_abandoned_work_from_all_folders_once_an_hour(tmp_path, mo
     monkeypatch.setattr("actcd.archive.buckets.objects.monotonic", lambda: time.monotonic() + TIDY_EVERY_S)
     folder.put("2/changes/c", b"")
     assert not any(base.iterdir())
+
+
+def test_objects_are_listed_in_pages(objects):
+    assert_lists_in_pages(objects)

@@ -1,9 +1,11 @@
 """The writer's lock in a bucket that forbids replacing objects."""
 
+from contextlib import suppress
+
 import pytest
 
 from actcd.archive.buckets.objects import Folder
-from actcd.archive.errors import Denied
+from actcd.archive.errors import Busy, Denied, ObjectExists, ObjectsError
 from actcd.archive.timelines import claims
 from actcd.archive.timelines.writer_lock import RENEW_S, RENEW_S_MAX, STALE_S, Progress
 from tests.unit.archive.timelines.writer_locks import locks, takes
@@ -122,3 +124,29 @@ def test_a_busy_writer_notices_its_successor_under_a_new_policy(objects):
     objects.put = deny
     assert takes(second, 6)
     assert not all(first.keep(now_s, Progress(now_s, 1)) for now_s in range(6, 130))
+
+
+@pytest.mark.parametrize("error", [Busy, ObjectExists, ObjectsError])
+def test_any_refusal_freezes_the_lock_if_it_lasts(objects, error):
+    def refuse(*_):
+        raise error("too many versions")
+
+    objects.put = refuse
+    first, second = locks(objects, "one", "one")
+    assert takes(first, 0)
+    for _ in range(3):
+        assert not objects.list("0001/writers")
+        with suppress(error):
+            first.keep(RENEW_S, Progress())
+    assert takes(second, RENEW_S)
+    assert second.is_frozen
+
+
+def test_the_newest_of_many_claims_is_found_without_listing_them_all(objects):
+    (lock,) = frozen(objects, "one")
+    assert all(lock.keep(number * 200, Progress()) for number in range(1, 40))
+    objects.page_count = 3
+    listed = []
+    objects.list = lambda *given: listed.extend(found := Folder.list(objects, *given)) or found
+    assert claims.read_added_claim(objects, 1) == lock.claim
+    assert not listed

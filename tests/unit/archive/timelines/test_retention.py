@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actcd.archive.format.catalog import AUTH, BASE, CHANGES, Entry, Timeline
-from actcd.archive.timelines.retention import DAY_MS, HOUR_MS, Policy, expendable
+from actcd.archive.timelines.retention import DAY_MS, HOUR_MS, Policy, counted_now_ms, expendable
 
 NOW_MS = 1_798_000_000_000 // DAY_MS * DAY_MS
 POLICY = Policy(detail=2, hourly=4, daily=20, weekly=60)
@@ -69,3 +69,11 @@ def test_users_that_changed_after_the_oldest_needed_base_at_its_revision_are_kep
     earlier = Entry(4, 4, old_ms - 1, 1, AUTH)
     base, later = Entry(5, 5, old_ms, 1, BASE), Entry(5, 5, old_ms + 1, 1, AUTH)
     assert kept([earlier, base, later]) == [base, later]
+
+
+@pytest.mark.parametrize(("days_since", "counted_days"), [(0, 2), (3, 5), (8, 373)])
+def test_a_year_without_segments_counts_as_two_days_while_it_is_recent(days_since, counted_days):
+    later = [Entry(1, 1, NOW_MS + (365 + day) * DAY_MS, 2, BASE) for day in range(days_since + 1)]
+    timelines = [Timeline(1, archive(240)), Timeline(2, later)]
+    assert counted_now_ms(timelines, later[-1].time_ms, Policy()) == NOW_MS + counted_days * DAY_MS
+    assert counted_now_ms(timelines, NOW_MS, Policy()) == NOW_MS, "after the date is corrected"

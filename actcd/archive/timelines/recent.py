@@ -1,0 +1,70 @@
+"""List an archive without its old changes, of which a writer that may not delete leaves 100,000 a day.
+
+The last state of a timeline needs only its newest base and the changes after it. But segments sort by their first
+revision, and the one that continues the base may begin earlier. No merge crosses the start of an hour (upkeep.py), so
+the listing begins with the last segment before the base's hour.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from actcd.archive.buckets.search import last_number
+from actcd.archive.format.catalog import AUTH, BASE, Catalog, Timeline, changes_from, parse
+from actcd.archive.timelines import upkeep
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from actcd.archive.buckets.objects import Objects
+    from actcd.archive.format.catalog import Entry
+
+_MARGIN_MS: Final = 15 * upkeep.MINUTE_MS
+"""A base gets its time after its snapshot was received, and the hour before it may not be merged yet."""
+
+
+def list_recent(objects: Objects, earlier: Catalog | None = None) -> Catalog:
+    """Return all timelines, with all their bases and users, and their recent changes. Raises ObjectsError.
+
+    The changes begin where they do in an *earlier* result, whose states a reader may be using.
+    """
+    if len(objects.page()) < objects.page_count:
+        return Catalog.of(objects.list())
+    starts = {each.number: each.listed_from for each in earlier.timelines} if earlier else {}
+    timelines: list[Timeline] = []
+    for number in sorted({int(name) for name in objects.folders() if name.isdecimal()}):
+        timeline = list_timeline(objects, number, starts.get(number))
+        if timeline.entries:
+            timelines.append(timeline)
+        else:  # it counts if it has an origin or a lock
+            timelines += Catalog.of(objects.list(f"{number:04}")).timelines
+    return Catalog.of_timelines(timelines)
+
+
+def list_timeline(objects: Objects, number: int, first_revision: int | None = None) -> Timeline:
+    """Return a timeline with the changes that begin at *first_revision* or later; by default, with the recent ones."""
+    bases = _entries(objects.list(f"{number:04}/{BASE}"))
+    if first_revision is None:
+        newest = max(bases, key=lambda each: (each.last_revision, each.time_ms), default=None)
+        first_revision = _start_before(objects, newest) if newest else 0
+    changes = _entries(objects.list(*changes_from(number, first_revision)))
+    auth = _entries(objects.list(f"{number:04}/{AUTH}"))  # last, so that it has the users of all those changes
+    return Timeline(number, (*bases, *changes, *auth), listed_from=first_revision)
+
+
+def _start_before(objects: Objects, base: Entry) -> int:
+    """Return the first revision of the last segment of changes that ends before *base* and its hour; 0 if none does."""
+    hour_ms = (base.time_ms - _MARGIN_MS) // upkeep.HOUR_MS * upkeep.HOUR_MS
+
+    def revision_if_old(path: str) -> int:
+        entry = parse(path)
+        if entry and entry.time_ms < hour_ms and entry.last_revision < base.last_revision:
+            return entry.first_revision
+        return 0
+
+    return last_number(objects, partial(changes_from, base.timeline), revision_if_old, end=base.last_revision)
+
+
+def _entries(listed: Iterable[tuple[str, int]]) -> list[Entry]:
+    return [entry for path, size_bytes in listed if (entry := parse(path, size_bytes))]

@@ -1,0 +1,73 @@
+"""The simulation in a bucket that limits versions, throttles and makes old objects cold.
+
+Hours and pages of listings are short here, so that writers and restores skip old changes while two stores compete.
+"""
+
+import random
+from unittest.mock import patch
+
+from actcd.archive.errors import ArchiveError, ColdObject
+from actcd.archive.format.catalog import parse
+from actcd.archive.reading.archive import Archive, LastStates
+from actcd.archive.reading.copies import Copies
+from actcd.archive.reading.verify import verify
+from actcd.archive.timelines import recent, upkeep
+from tests.sim.archive.bucket import TIMEOUT_S, Access
+from tests.sim.archive.simulation import Simulation
+
+HOUR_MS = 120_000
+MARGIN_MS = 30_000
+
+
+class SimulationWithRules(Simulation):
+    def __init__(self, seed, *, is_verbose=False):
+        super().__init__(seed, is_verbose=is_verbose)
+        chance = random.Random(f"{seed} rules")
+        self.bucket.page_count = chance.choice((2, 5, 20))
+        self.bucket.versions_max = chance.choice((None, chance.randrange(4, 30)))
+
+    def run(self):
+        with patch.object(upkeep, "HOUR_MS", HOUR_MS), patch.object(recent, "_MARGIN_MS", MARGIN_MS):
+            super().run()
+
+    def events(self):
+        return (*super().events(), self.throttle, self.throttle, self.make_cold, self.make_cold, self.restart_writer)
+
+    def throttle(self):
+        """A restore outlasts throttling that is shorter than its timeout."""
+        self.bucket.busy_until_s = self.now_s + self.chance.uniform(1, TIMEOUT_S - 1)
+        waits = []
+        Access(self.bucket, on_wait=waits.append).list()
+        assert waits, "the reader has not said that it waits"
+
+    def make_cold(self):
+        """Cold objects are no damage, and no last state fails without naming them."""
+        bucket = self.bucket
+        was_intact = bucket.harmed_s is None and self._copied_s is None
+        restorable = [number for number in bucket.stores if self._try(timeline=number)]
+        age_s = self.chance.choice((100, 200, 400))
+        moves_small_objects = self.chance.random() < 0.5 and not bucket.denies_overwrites
+        for path in bucket.older_than(age_s):
+            if parse(path) or (moves_small_objects and "/" in path):  # a start needs archive.json
+                bucket.cold.add(path)
+                bucket.harmed_s = self.now_s
+        for number in restorable if was_intact else ():
+            archive = Archive(Access(bucket), timeline=number)
+            copies = Copies(archive.objects, self._folder)
+            faults = list(verify(archive.listing, number, copies, lambda *_: None, cold=set()))
+            assert not faults, f"verify reports {faults}"
+            try:
+                self._restore(timeline=number)
+            except ColdObject:
+                pass
+            except ArchiveError as error:
+                raise AssertionError(f"cold storage is reported as: {error}") from error
+
+    def _restore(self, at=None, timeline=0, slow_s=0.0, kind=None):
+        return super()._restore(at, timeline, slow_s, kind or (LastStates if at is None else Archive))
+
+    def check_restores(self):
+        for number in (0, *self.bucket.stores):
+            short, whole = (self._try(timeline=number, kind=kind) for kind in (LastStates, Archive))
+            assert short == whole, f"the short listing gives {short}, and the whole one {whole}"
+        super().check_restores()

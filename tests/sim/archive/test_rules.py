@@ -1,0 +1,98 @@
+"""A writer in a bucket with rules: its costs, and what it logs."""
+
+import pytest
+
+from actcd.archive.errors import ColdObject
+from actcd.archive.format.catalog import BASE, IDENTITY
+from actcd.archive.timelines.writer_lock import STALE_S
+from actcd.archive.writing.jobs import job
+from tests.sim.archive import costs
+from tests.sim.archive.costs import assert_is_archived, costs_of, quiet_world
+from tests.sim.archive.rules import SimulationWithRules
+from tests.sim.archive.store import Endpoint
+
+INTERRUPTED = ("error", "the archive is interrupted")
+JOB_FAILED = ("warning", "a job of the archive has failed")
+
+
+@pytest.fixture
+def world():
+    with quiet_world(0) as made:
+        made._end(made.writers)
+        made.scheduler.run(1)
+        made._start("m0", made.production)
+        made.scheduler.run(30)
+        yield made
+
+
+def test_restores_are_right_and_alerts_are_true():
+    SimulationWithRules(3).run()
+
+
+def test_old_days_cost_little():
+    costs.check_age(0)
+
+
+@pytest.mark.parametrize("fault", costs.FAULTS)
+def test_a_lasting_fault_costs_little(fault):
+    costs.check_fault(0, fault)
+
+
+def test_a_wrong_date_prunes_nothing_of_today():
+    costs.check_wrong_date(0)
+
+
+def test_large_uploads_pause_for_long_but_follow_as_soon_as_an_outage_ends(world, monkeypatch):
+    monkeypatch.setattr(job, "_REFUSED_BYTES_PER_S", 1)  # all are large
+    usual = costs_of(world, lambda: world.scheduler.run(1000))
+    world.bucket.is_down = True
+    during = costs_of(world, lambda: world.scheduler.run(1000))
+    assert during["uploaded bytes"] < usual["uploaded bytes"]
+    world.bucket.is_down = False
+    world.scheduler.run(2)
+    assert_is_archived(world)
+
+
+def test_a_standby_that_is_cut_off_logs_an_error_only_when_the_writer_has_failed_too(world):
+    member = Endpoint(world.production.store)
+    world._start("m1", member)
+    writer, standby = world.writers
+    world.scheduler.run(10)
+    member.store = member.store.copied("cut off")
+    member.store.is_up = False
+    world.scheduler.run(300)
+    assert JOB_FAILED in standby.log
+    assert INTERRUPTED not in standby.log
+    writer.process.kill()
+    world.scheduler.run(3 * STALE_S)
+    assert INTERRUPTED in standby.log
+
+
+@pytest.mark.parametrize("refused", ["the lock", "merged segments"])
+def test_a_refusal_that_delays_no_change_is_only_a_warning(world, refused):
+    world.bucket.refuses_upload = lambda path: costs.REFUSED_UPLOADS[refused](path, world.bucket)
+    world.scheduler.run(300)
+    assert JOB_FAILED in world.writers[0].log
+    assert INTERRUPTED not in world.writers[0].log
+
+
+def test_a_writer_replaces_the_cold_objects_that_a_start_or_the_last_state_needs(world):
+    world.rest()
+    world.bucket.cold |= world.bucket.objects.keys()
+    with pytest.raises(ColdObject, match=BASE):
+        world._restore()
+    world.scheduler.run(130)
+    assert_is_archived(world)
+    assert not {IDENTITY, "0001/timeline.json", "0001/writer.json"} & world.bucket.cold
+    assert ("warning", "a segment is damaged") not in world.writers[0].log
+
+
+def test_a_writer_is_seen_although_the_last_version_of_its_lock_is_a_release(world):
+    world.writers.pop().stop()
+    world.scheduler.run(5)
+    world.bucket.versions_max = world.bucket.versions["0001/writer.json"]
+    world._start("m0", world.production)
+    world.scheduler.run(10)
+    world.others.append(world.production)
+    world.production = Endpoint(world._restored_store("drill"))
+    assert not world.adopt()
