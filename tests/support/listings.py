@@ -3,12 +3,12 @@
 
 def assert_lists_in_pages(objects):
     """*objects* must be empty."""
-    assert (objects.page(), objects.folders()) == ([], set())
+    assert objects.page() == []
     changes = [f"0001/changes/{number:02}" for number in range(8)]
     for path in ("archive.json", "0002/base/00", *reversed(changes)):
         objects.put(path, b"x")
     objects.page_count = 3
-    assert objects.folders() == {"0001", "0002"}
+    assert objects.page("", "0001/~") == ["0002/base/00", "archive.json"]
     assert objects.page("0001/changes") == changes[:3]
     assert objects.page("0001/changes", changes[3]) == changes[4:7]
     assert objects.page("0001/changes", changes[5] + "0") == changes[6:]

@@ -140,10 +140,6 @@ class Objects(ABC):
         """Return the first `page_count` names of that listing, sorted. A server that does not sort returns others."""
         return heapq.nsmallest(self.page_count, (path for path, _ in self.list(folder, after)))
 
-    def folders(self) -> set[str]:
-        """Return the names of the top folders."""
-        return {path.partition("/")[0] for path, _ in self.list() if "/" in path}
-
     @abstractmethod
     def size(self, path: str) -> int:
         """Return the size of an object in bytes."""
@@ -224,10 +220,6 @@ class Bucket(Objects):
     def page(self, folder: str = "", after: str = "") -> Sequence[str]:
         listed = chain.from_iterable(self._pages(folder, after))
         return sorted(path for path, _ in islice(listed, self.page_count))
-
-    @override
-    def folders(self) -> set[str]:
-        return set(self._request(self._store.list_with_delimiter)["common_prefixes"])
 
     @override
     def size(self, path: str) -> int:
@@ -337,13 +329,6 @@ class Folder(Objects):
     def page(self, folder: str = "", after: str = "") -> Sequence[str]:
         with self._errors():
             return heapq.nsmallest(self.page_count, self._paths(folder, after))
-
-    @override
-    def folders(self) -> set[str]:
-        with self._errors():
-            for _, names, _ in os.walk(self._folder, onerror=_raise_unless_missing):
-                return set(names)
-        return set()
 
     @override
     def size(self, path: str) -> int:

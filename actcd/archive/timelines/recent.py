@@ -15,7 +15,7 @@ from actcd.archive.format.catalog import AUTH, BASE, Catalog, Timeline, changes_
 from actcd.archive.timelines import upkeep
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from actcd.archive.buckets.objects import Objects
     from actcd.archive.format.catalog import Entry
@@ -29,11 +29,12 @@ def list_recent(objects: Objects, earlier: Catalog | None = None) -> Catalog:
 
     The changes begin where they do in an *earlier* result, whose states a reader may be using.
     """
-    if len(objects.page()) < objects.page_count:
+    first_page = objects.page()
+    if len(first_page) < objects.page_count or (last := _last_timeline(objects, first_page)) is None:
         return Catalog.of(objects.list())
     starts = {each.number: each.listed_from for each in earlier.timelines} if earlier else {}
     timelines: list[Timeline] = []
-    for number in sorted({int(name) for name in objects.folders() if name.isdecimal()}):
+    for number in range(1, last + 1):
         timeline = list_timeline(objects, number, starts.get(number))
         if timeline.entries:
             timelines.append(timeline)
@@ -51,6 +52,22 @@ def list_timeline(objects: Objects, number: int, first_revision: int | None = No
     changes = _entries(objects.list(*changes_from(number, first_revision)))
     auth = _entries(objects.list(f"{number:04}/{AUTH}"))  # last, so that it has the users of all those changes
     return Timeline(number, (*bases, *changes, *auth), listed_from=first_revision)
+
+
+def _last_timeline(objects: Objects, page: Sequence[str]) -> int | None:
+    """Return the highest number of a timeline, given the first *page*; None if a page of foreign objects may hide it.
+
+    Each further page begins behind the last known timeline. That also works if the server does not sort.
+    """
+    last = 0
+    while True:
+        found = max((each.number for each in Catalog.of((path, 0) for path in page).timelines), default=0)
+        if len(page) < objects.page_count:
+            return max(last, found)
+        if found <= last:
+            return None
+        last = found
+        page = objects.page(after=f"{last:04}/~")
 
 
 def _start_before(objects: Objects, base: Entry) -> int:

@@ -128,10 +128,6 @@ class Access(Objects):
         self._request()
         return self._bucket.names(folder, after, self.page_count)
 
-    def folders(self):
-        self._request()
-        return {path.partition("/")[0] for path in self._bucket.objects if "/" in path}
-
     def size(self, path):
         self._request()
         if path not in self._bucket.objects:

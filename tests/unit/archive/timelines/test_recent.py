@@ -11,6 +11,7 @@ from actcd.archive.format.catalog import BASE
 from actcd.archive.reading.archive import Archive, LastStates
 from actcd.archive.reading.restoring import prepare
 from actcd.archive.timelines.pruning import plan_pruning
+from actcd.archive.timelines.recent import list_recent
 from actcd.archive.timelines.retention import HOUR_MS, Policy
 from tests.sim.archive.bucket import Access, SimulatedBucket
 from tests.sim.archive.scheduler import Scheduler
@@ -66,6 +67,25 @@ def test_the_last_state_includes_a_merged_segment_that_begins_before_its_base(tm
     archive = LastStates(objects)
     assert restore(archive, tmp_path).point.revision == source.revision
     assert len(archive.newest().changes) == 2
+
+
+@pytest.mark.parametrize("foreign", [".trash", "0003", "2026", "other"])
+@pytest.mark.parametrize("is_sorted", [True, False])
+def test_neither_foreign_objects_nor_an_unsorted_listing_hide_a_timeline(bucket, tmp_path, foreign, is_sorted):
+    objects = Access(bucket)
+    source = write_hours(objects, 12)
+    Source(objects, timeline=2).save()
+    objects.put("0005/timeline.json", b"")
+    bucket.objects |= {f"{foreign}/{number}": b"" for number in range(5)}
+    if not is_sorted:
+        names = bucket.names
+        bucket.names = lambda folder, after, count: sorted(sorted(names(folder, after, None), key=scrambled)[:count])
+    assert [each.number for each in list_recent(objects).timelines] == [1, 2, 5]
+    assert restore(LastStates(objects, timeline=1), tmp_path).point.revision == source.revision
+
+
+def scrambled(path):
+    return Random(path).random()
 
 
 def test_old_changes_are_listed_if_the_newest_base_is_damaged(bucket, tmp_path):
