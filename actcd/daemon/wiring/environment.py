@@ -216,4 +216,5 @@ class Wiring(Spawner):
 
 def message_types(make: Any) -> frozenset[type]:
     """Return the types of an actor's messages, from the type argument of its first base class: ``NodeActor[...]``."""
-    return frozenset(get_args(get_args(make.__orig_bases__[0])[0]))
+    declared = get_args(make.__orig_bases__[0])[0]
+    return frozenset(get_args(declared) or [declared])  # a union, or a single type

@@ -28,8 +28,7 @@ if TYPE_CHECKING:
     from actcd.net.tls.context import ClientTls
     from actcd.proxy.grpcproxy.settings import ProxyOptions
 
-PROBED_KEY: Final = b"health"
-"""Members do not log that they deny a read of this key."""
+PROBED_KEY: Final = b"a"
 HEALTH_TIMEOUT_S: Final = 1.0
 WATCH_TIMEOUT_S: Final = 3.0
 METRICS_TIMEOUT_S: Final = 5.0

@@ -17,6 +17,7 @@ from actcd.actors.runtime.worker import WorkerActor
 from actcd.actors.serve.actor import ServeActor
 from actcd.config.load import load_file
 from actcd.daemon.process.system import THIS_MACHINE
+from actcd.daemon.tls.expiry_warnings import CertificateActor
 from actcd.daemon.wiring.cluster import spawn_cluster
 from actcd.daemon.wiring.environment import DiskEnv, Environment, Listeners, Wiring, message_types
 from actcd.daemon.wiring.storage import StorageActors
@@ -29,6 +30,7 @@ from tests.support.fakes import FakeClock, FakeMailbox
         (ServeActor, {Tick, Collect}),
         (PublishActor, {Tick, Collect}),
         (PeerTransportActor, {Tick, Collect}),
+        (CertificateActor, {Tick}),
         (WorkerActor, set()),
     ],
 )
