@@ -27,6 +27,10 @@ class Headers(dict[str, str]):
         return super().pop(self._stored(name), *default)
 
     @override
+    def setdefault(self, name: str, default: Any = None, /) -> Any:
+        return self[name] if name in self else super().setdefault(name, default)
+
+    @override
     def copy(self) -> Headers:
         return Headers(self)
 

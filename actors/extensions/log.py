@@ -44,7 +44,9 @@ class ExtensionLogger(_TypedLogger):
 def describe(error: BaseException) -> tuple[str, str]:
     """Return *error* in one line, and its stack trace, even if its own methods fail."""
     try:
-        return repr(error), "".join(traceback.format_exception(error))
+        has_input = isinstance(error, UnicodeError)  # its repr quotes the whole value
+        text = f"{type(error).__name__}({str(error)!r})" if has_input else repr(error)
+        return text, "".join(traceback.format_exception(error))
     except BaseException:  # noqa: BLE001 - foreign code may raise anything
         return type(error).__name__, "".join(traceback.format_tb(error.__traceback__))
 

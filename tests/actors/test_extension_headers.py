@@ -7,6 +7,7 @@ def test_look_ups_ignore_case_and_the_names_stay_in_lower_case():
     headers = Headers({"x-id": "a"})
     assert [headers["X-Id"], headers.get("X-ID"), headers.copy().pop("X-Id")] == ["a"] * 3
     assert "X-Id" in headers
+    assert headers.setdefault("X-Id", "b") == "a"
     assert headers.get("Other", "none") == "none"
     assert headers == {"x-id": "a"}
 

@@ -11,7 +11,7 @@ import sys
 import threading
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 import structlog
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from structlog.stdlib import BoundLogger
     from structlog.typing import EventDict
 
-_LEVELS: Final = (logging.CRITICAL, logging.ERROR, logging.WARNING, logging.INFO)
+_LEVEL_OF_METHOD: Final = {**logging.getLevelNamesMapping(), "EXCEPTION": logging.ERROR}
 _NOT_FIELDS: Final = frozenset(("_record", "message", "asctime"))
 """ExtraAdder's input, and the attributes that the formatter of another handler leaves in a record."""
 
@@ -29,10 +29,7 @@ def route_libraries(log: BoundLogger) -> None:
     root = logging.getLogger()
     root.handlers[:] = [_Routed(log)]
     root.setLevel(log.level)
-    structlog.configure(
-        processors=[structlog.contextvars.merge_contextvars, _as_message],
-        logger_factory=structlog.stdlib.LoggerFactory(),
-    )
+    structlog.configure(processors=[structlog.contextvars.merge_contextvars, partial(_route_structlog, log)])
     logging.captureWarnings(capture=True)
     threading.excepthook = partial(_log_crash_of_thread, log)
     sys.unraisablehook = partial(_log_ignored_exception, log)
@@ -45,13 +42,18 @@ def set_level_of_libraries(level: int) -> None:
         root.setLevel(level)
 
 
-class _StructlogCall(dict[str, Any]):
-    """The arguments of a call of structlog, as the message of a record."""
+def _route_structlog(log: BoundLogger, _logger: object, method: str, call: EventDict) -> NoReturn:
+    """Forward a call of structlog's default logger, as its last processor."""
+    level = _LEVEL_OF_METHOD.get(method.upper(), logging.INFO)
+    _write(log.bind(logger="structlog"), level, call.pop("event", ""), call)
+    raise structlog.DropEvent
 
 
-def _as_message(_logger: object, _method: str, call: EventDict) -> tuple[tuple[_StructlogCall], dict[str, Any]]:
-    """Unlike with structlog's render_to_log_kwargs, a field may be named like an attribute of records, as `name` is."""
-    return (_StructlogCall(call),), {}
+def _write(log: BoundLogger, level: int, message: str, fields: EventDict) -> None:
+    try:
+        log.log(level, message, _fields=fields)
+    except Exception:  # noqa: BLE001 - a field that cannot be shown must not fail the code that logs it
+        log.log(level, message)
 
 
 class _Routed(logging.Handler):
@@ -63,18 +65,8 @@ class _Routed(logging.Handler):
         self._add_extra = structlog.stdlib.ExtraAdder()
 
     def emit(self, record: logging.LogRecord) -> None:
-        if isinstance(record.msg, _StructlogCall):
-            fields = dict(record.msg)
-            message = fields.pop("event", "")
-        else:
-            fields = self._extra_of(record)
-            message = _message_of(record)
-        level = next((each for each in _LEVELS if record.levelno >= each), logging.DEBUG)
         log = self._log.bind(logger=record.name, exc_info=record.exc_info, _caller=(record.pathname, record.lineno))
-        try:
-            log.log(level, message, _fields=fields)
-        except Exception:  # noqa: BLE001 - a field that cannot be shown must not fail the code that logs it
-            log.log(level, message)
+        _write(log, record.levelno, _message_of(record), self._extra_of(record))
 
     def _extra_of(self, record: logging.LogRecord) -> dict[str, Any]:
         extra = self._add_extra(logging.root, record.levelname, {"_record": record})

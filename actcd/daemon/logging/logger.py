@@ -77,7 +77,7 @@ _LEVEL_OF_METHOD = {
     "critical": "fatal",
     "fatal": "fatal",
 }
-_NOT_CALLERS = ("structlog", "logging", "actcd.actors.extensions.log", __name__)
+_NOT_CALLERS = ("structlog", "logging", "actcd.actors.extensions.log", "actcd.daemon.logging")
 
 
 class LogStream(Protocol):
@@ -157,14 +157,18 @@ class LevelFollower:
 
     def tell(self, message: ConfigUpdate) -> None:
         level = _level_of(message.config.logging)
-        self._log.setLevel(level)
+        _shared_by(self._log).level = level
         set_level_of_libraries(level)
 
 
 def newest_lines(log: structlog.stdlib.BoundLogger) -> tuple[tuple[float, Fields], ...]:
     """Return the latest lines of *log* and all loggers bound from it, oldest first, with Unix times."""
+    return tuple(_shared_by(log).newest.lines)
+
+
+def _shared_by(log: structlog.stdlib.BoundLogger) -> _Log:
     assert isinstance(log, _Logger), "not from make_logger"
-    return tuple(log.shared.newest.lines)
+    return log.shared
 
 
 def peer_names(log: structlog.stdlib.BoundLogger) -> PeerNames:
@@ -188,8 +192,10 @@ class _Logger(structlog.stdlib.BoundLogger):
         super().__init__(logger, processors, context)
         self.shared = logger
 
-    def setLevel(self, level: int) -> None:  # noqa: N802 - the base class's name
-        self.shared.level = level
+    def log(self, level: int, event: str | None = None, *args: Any, **kw: Any) -> Any:
+        """Write a line. A level between two of ours counts as the lower one."""
+        known = max((each for each in _NUMBER_OF_LEVEL.values() if each <= level), default=logging.DEBUG)
+        return super().log(known, event, *args, **kw)
 
     def get_effective_level(self) -> int:
         return self.shared.level

@@ -37,8 +37,8 @@ class Careless(ExtensionActor):
         return "set"
 
     @guard("/guarded/")
-    def check(self, _write):
-        raise KeyError("price")
+    def check(self, write):
+        int(write.value.decode())
 
 
 class Billing(ExtensionActor):

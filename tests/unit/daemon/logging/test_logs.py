@@ -8,6 +8,7 @@ import logging
 import sys
 import threading
 from datetime import UTC, datetime, timedelta, timezone
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -16,7 +17,7 @@ import structlog
 from actcd.config.config_warnings import ConfigWarning
 from actcd.config.schema import Logging
 from actcd.daemon.logging.libraries import route_libraries
-from actcd.daemon.logging.logger import make_logger, open_stream, write_notes
+from actcd.daemon.logging.logger import LevelFollower, make_logger, open_stream, write_notes
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -102,11 +103,21 @@ def test_a_new_level_applies_to_bound_loggers_but_not_to_other_logs() -> None:
     stream = io.BytesIO()
     log, other = logger_on(stream), logger_on(stream)
     bound = log.bind(actor="raft")
-    log.setLevel(logging.DEBUG)
+    LevelFollower(log).tell(SimpleNamespace(config=SimpleNamespace(logging=Logging(log_level="debug"))))
     bound.debug("%d of %d", 1, 2)
     other.debug("off")
     assert [line["msg"] for line in lines_of(stream)] == ["1 of 2"]
     assert [each.is_enabled_for(logging.DEBUG) for each in (bound, other)] == [True, False]
+
+
+def test_a_logger_takes_any_level_but_cannot_change_that_of_the_log() -> None:
+    stream = io.BytesIO()
+    log = logger_on(stream)
+    with pytest.raises(AttributeError):
+        log.setLevel(logging.ERROR)
+    for level in (5, 15, 25, 35):
+        log.log(level, "odd")
+    assert [line["level"] for line in lines_of(stream)] == ["info", "warn"]
 
 
 def test_bound_fields_are_in_every_line() -> None:
@@ -256,7 +267,6 @@ def root_logger() -> Iterator[None]:
     threading.excepthook, sys.unraisablehook = hooks
     structlog.configure(**configuration)
     logging.captureWarnings(capture=False)
-    logging.setLoggerClass(logging.Logger)
     root.handlers[:] = handlers
     root.setLevel(level)
 
@@ -291,7 +301,7 @@ def test_fields_of_libraries_may_have_any_name_and_value() -> None:
     logging.getLogger("shop").warning("odd", extra={"self": 1, 2: 3, "event": "shop-odd", "token": "t"})
     logging.getLogger("shop").warning("endless", extra={"items": endless})
     first, second, third = lines_of(stream)
-    assert first.items() >= {"msg": "2 left", "name": "tea", "level": "info", "logger": __name__}.items()
+    assert first.items() >= {"msg": "2 left", "name": "tea", "level": "info", "logger": "structlog"}.items()
     assert first["caller"].startswith("logging/test_logs.py:")
     assert second.items() >= {"msg": "odd", "self": 1, "2": 3, "event": "shop-odd", "token": "<redacted>"}.items()
     assert third["msg"] == "endless"
