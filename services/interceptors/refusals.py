@@ -14,10 +14,11 @@ if TYPE_CHECKING:
 
 REFUSALS: Final = (PermissionDenied, UserEmpty, UserNotFound, InvalidAuthToken, AuthOldRevision)
 
-HEALTH_KEY: Final = b"health"
-"""`endpoint health` and the proxy read this key, and count a denial as a sign of health."""
-_STATUS: Final = "/etcdserverpb.Maintenance/Status"
-_READS: Final = frozenset(("/etcdserverpb.KV/Range", "/etcdserverpb.Watch/Watch"))
+_READS: Final = frozenset(
+    {"Range", "RangeStream", "Watch", "DiskUsage", "LeaseLeases", "LeaseTimeToLive"}
+    | {"Status", "MemberList", "AuthStatus", "UserGet", "UserList", "RoleGet", "RoleList"}
+)
+"""Their denial is no warning, because health checks, proxies and the console expect it."""
 
 
 def log_refusal(
@@ -38,14 +39,7 @@ def log_refusal(
         log.info("a client has to log in again", **fields)
     elif isinstance(error, InvalidAuthToken):
         log.warning("invalid auth token", **fields)
-    elif not _is_probe(user, method, key):
+    elif method.rpartition("/")[2] in _READS:
+        log.info("denied a read", **fields)
+    else:
         log.warning("denied a request", **fields)
-
-
-def _is_probe(user: str, method: str, key: bytes) -> bool:
-    """Whether the sender of a request expects its denial."""
-    if method == _STATUS:
-        return True  # the proxy asks each member for its version, without a token
-    if method not in _READS:
-        return False
-    return key == HEALTH_KEY if user else key.endswith(HEALTH_KEY)  # a proxy prepends its namespace

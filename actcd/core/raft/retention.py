@@ -30,9 +30,6 @@ CATCH_UP_BYTES_MAX = 1 << 30
 SNAPSHOT_PATIENCE_S: Final = 30.0
 """Seconds that the leader waits for each acknowledgement after a snapshot, whose installation takes time."""
 
-WARN_EVERY_S: Final = 10.0
-"""Pause between the warnings of a member that lacks more than TAIL_BYTES_MAX."""
-
 BATCH_ENTRIES: Final = 1000
 BATCH_BYTES: Final = 1 << 20
 """Between two ticks, entries are dropped whenever that many, or that size, have been applied."""
@@ -50,7 +47,6 @@ class _Peer:
         """Applies while the member is connected. It is short, so that a hung member costs little memory."""
         self.recovers_until = 0
         """Applies from the start of a snapshot, and is renewed until the member has reached the tail."""
-        self.quiet_until = 0
 
 
 class Retention:
@@ -98,8 +94,7 @@ class Retention:
                     abandoned.append(CatchUpAbandoned(member, index, size_bytes, "the member does not advance"))
                 else:
                     until = min(until, index)
-                    if size_bytes > TAIL_BYTES_MAX and self._ticks >= peer.quiet_until:
-                        peer.quiet_until = self._tick_after(WARN_EVERY_S)
+                    if size_bytes > TAIL_BYTES_MAX:
                         node.emit(EntriesKept(member, size_bytes, self._bytes_max))
         node.compact(Index(min(until, log.first - 1 + DROPPED_ENTRIES_MAX)))
         for event in abandoned:

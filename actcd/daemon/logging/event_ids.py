@@ -117,6 +117,7 @@ MESSAGES: Final = {
     "no-leader": "no leader: writes and linearizable reads fail until a majority of the voters works",
     "peer-member-id-mismatch": "ignored streaming request; ID mismatch",
     "quorum-lost": "this leader steps down, because no majority responds",
+    "read-denied": "denied a read",
     "request-denied": "denied a request",
     "store-full": "the store is full; the NOSPACE alarm refuses writes",
     "seat-data-aside": "moved this member's data aside; delete it when it is no longer needed",

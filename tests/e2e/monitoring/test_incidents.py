@@ -139,8 +139,8 @@ def abandon_lease(member):
     member.root.put("/workers/a", "secret", lease=member.root.grant_lease(5, lease_id=0xABC))
 
 
-def denied(user, method, key="/bank"):
-    return {"event": "request-denied", "user": user, "remote": ADDRESS, "method": re.compile(f"/{method}$"), "key": key}
+def denied(user, method, key="/bank", event="request-denied"):
+    return {"event": event, "user": user, "remote": ADDRESS, "method": re.compile(f"/{method}$"), "key": key}
 
 
 INCIDENTS = [
@@ -154,7 +154,7 @@ INCIDENTS = [
         {"event": "request-slow", "extension": re.compile("Careless|Billing")},
     ),
     (
-        lambda member: member.root.put("/guarded/a", "secret"),
+        lambda member: member.root.put("/guarded/a", b"secret\xff"),
         {"event": "extension-handler-failed", "key": "/guarded/a", "user": "root", "remote": ADDRESS},
         {"event": "extension-guard-failed", "key": "/guarded/a", "extension": "Careless"},
     ),
@@ -164,7 +164,7 @@ INCIDENTS = [
         {"event": "extension-attempt-failed", "extension": "Billing", "keys": ["/mail/a"]},
     ),
     (lambda member: member.user("ann").put("/bank", "secret"), denied("ann", "Put")),
-    (lambda member: member.user("bob").get("/bank"), denied("bob", "Range")),
+    (lambda member: member.user("bob").get("/bank"), denied("bob", "Range", event="read-denied")),
     (lambda member: member.user("dan").delete(b"\xff" * 10**6), denied("dan", "DeleteRange", r"\xff" * 256 + "...")),
     (lambda member: member.user("eve").put("/guarded/b", "secret"), denied("eve", "Put", "/guarded/b")),
     (lambda member: member.user("fay").admin.add_role("boss"), denied("fay", "RoleAdd", "")),
@@ -173,8 +173,8 @@ INCIDENTS = [
     (lambda member: member.server.page("/chatter"), denied("", "chatter", "")),
     (lambda member: member.server.page("/prices", "POST"), denied("", "prices", "")),
     (put_two_keys, denied("cy", "Txn")),
-    (watch, denied("wim", "Watch")),
-    (list_leases, denied("lea", "LeaseLeases")),
+    (watch, denied("wim", "Watch", event="read-denied")),
+    (list_leases, denied("lea", "LeaseLeases", event="read-denied")),
     (abandon_lease, {"msg": "leases expired", "leases": [{"id": f"{0xABC:016x}", "ttl_s": 5, "key": "/workers/a"}]}),
     (put_by_gateway, denied("gil", "Put")),
     (put_by_proxy, denied("pia", "Put", "/bank/a")),
