@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 import time
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.buckets.objects import open_objects
@@ -37,7 +38,11 @@ def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -
     words = ["cluster", "restore", url] if founding.follows_list else ["archive", "restore", url, *flags]
     command = shlex.join(["actcd", *words])
     try:
-        objects = open_objects(url, on_wait=lambda text: founding.logger.info("waiting for the archive", reason=text))
+        objects = open_objects(
+            url,
+            on_wait=lambda text: founding.logger.info("waiting for the archive", reason=text),
+            pause=partial(_sleep, founding.given_up),
+        )
         catalog = list_recent(objects)
         if all(timeline.last_revision <= 1 and not timeline.auth for timeline in catalog.timelines):
             return
@@ -74,16 +79,17 @@ def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -
 
 def archived_cluster(url: str, cluster_ids: Sequence[int], given_up: Callable[[], bool]) -> Predecessor | None:
     """Return the cluster of the archive at *url*, unless it runs on other seats. Raises FoundingRefused."""
-
-    def sleep(length_s: float) -> None:
-        if given_up():
-            raise FoundingRefused("the member is stopping")
-        time.sleep(length_s)
-
+    sleep = partial(_sleep, given_up)
     try:
-        return predecessor_in(open_objects(url, on_wait=warn_once), cluster_ids, sleep)
+        return predecessor_in(open_objects(url, on_wait=warn_once, pause=sleep), cluster_ids, sleep)
     except ArchiveError as error:
         raise FoundingRefused(f"{error}. If the archive refuses the new cluster, run `actcd archive adopt`") from error
+
+
+def _sleep(given_up: Callable[[], bool], length_s: float) -> None:
+    if given_up():
+        raise FoundingRefused("the member is stopping")
+    time.sleep(length_s)
 
 
 def _restore(founding: Founding, url: str, bump: int) -> None:

@@ -18,7 +18,7 @@ from functools import partial
 from io import BytesIO
 from itertools import chain, islice
 from pathlib import Path
-from time import monotonic
+from time import monotonic, sleep
 from typing import TYPE_CHECKING, Any, TypeVar, final
 
 from actcd.archive.buckets.failures import summary, translated
@@ -73,12 +73,13 @@ def open_objects(
     options: Mapping[str, str] | None = None,
     for_service: bool = False,
     on_wait: Callable[[str], None] | None = None,
+    pause: Callable[[float], None] = sleep,
 ) -> Objects:
     """Return the objects below *url*: a folder's path, `file:/folder`, `s3://bucket/prefix`, `gs://` or `az://`.
 
     *options* are obstore's settings for this kind of bucket, such as `endpoint` or `region`. The others come from the
     environment. *for_service* is that of Folder. With *on_wait*, requests wait for a busy bucket, and report that to
-    this function. Nothing is read yet. Raises ArchiveError.
+    this function. *pause* may end the wait with an exception. Nothing is read yet. Raises ArchiveError.
     """
     url, folder, _ = read_place(url)
     if folder:
@@ -109,7 +110,7 @@ def open_objects(
         return store.from_url(url, **settings)
 
     try:
-        bucket = Bucket(connect(1, {}), url, connect, Retries(timeout_s, on_wait) if on_wait else None)
+        bucket = Bucket(connect(1, {}), url, connect, Retries(timeout_s, on_wait, sleep=pause) if on_wait else None)
     except (exceptions.BaseError, ValueError) as error:
         raise ArchiveError(f"{url} cannot be used: {summary(error)}") from error
     bucket.open_endpoint = open_endpoint(os.environ, scheme, config)

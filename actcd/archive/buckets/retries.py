@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _FIRST_PAUSE_S: Final = 0.25
-_PAUSE_S_MAX: Final = 4.0
+_PAUSE_S_MAX: Final = 2.0
 
 
 class Retries:

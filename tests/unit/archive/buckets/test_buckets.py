@@ -12,6 +12,7 @@ from pathlib import Path
 from urllib.parse import parse_qsl, urlsplit
 
 import pytest
+import structlog
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -22,6 +23,8 @@ from actcd.archive.buckets import settings as bucket_settings
 from actcd.archive.buckets.objects import Folder, open_objects
 from actcd.archive.buckets.settings import open_endpoint
 from actcd.archive.errors import ArchiveError, Busy, ColdObject, Denied, ObjectExists, ObjectsError
+from actcd.extension import Founding, FoundingRefused
+from actcd.extensions.archive_start import guard_founding
 
 URL = "s3://backups/etcd"
 
@@ -257,6 +260,14 @@ def test_a_reader_waits_for_a_busy_server_and_a_writer_does_not(server, monkeypa
     notes = []
     assert open_objects(URL, on_wait=notes.append).get("a") == b"1"
     assert notes == [f"waiting up to 30 s, because {URL} is busy or failing: Refused: SlowDown"]
+
+
+def test_a_stop_ends_the_wait_of_a_member_without_data(server, tmp_path):
+    server.refusal = lambda _: (503, "SlowDown")
+    founding = Founding(1, [], tmp_path, tmp_path, tmp_path, lambda: len(server.requests) > 1, structlog.get_logger())
+    with pytest.raises(FoundingRefused, match="the member is stopping"):
+        guard_founding(founding, URL, restores=False, bump=0)
+    assert len(server.requests) == 2
 
 
 def test_a_reader_waits_for_a_lost_connection_only_after_a_first_response(server, monkeypatch):
