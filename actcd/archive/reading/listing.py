@@ -137,7 +137,9 @@ class Listing:
         for entry in _overlapping(timeline, revision):
             try:
                 self.open(entry).window(revision)
-            except Unreadable as error:
+            except ColdObject:
+                self.warn(f"{entry.path} also has revision {revision}, but is in cold storage and was not compared")
+            except DamagedSegment as error:
                 self.warn(f"{error}. If another store has written it, that store had its own revision {revision}")
 
     def each(self, entries: Sequence[Entry], read: Callable[[Segment], T]) -> Iterator[T]:

@@ -108,13 +108,18 @@ class Claims:
             if isinstance(error, ObjectExists) and not self.stored:
                 raise
             self._failure_count += 1
-            was_refused_before = self.newest is not self.stored
-            if not (isinstance(error, Denied) or was_refused_before or self._failure_count >= _LASTING_COUNT):
+            if not (isinstance(error, Denied) or self._should_add(claim)):
                 raise
             self._add(claim, data)
         else:
             self.stored = claim
             self._failure_count = 0
+
+    def _should_add(self, claim: Claim) -> bool:
+        """Return whether the refusal of *claim* lasts. A takeover cannot wait for further attempts to show that."""
+        was_refused_before = self.newest is not self.stored
+        is_takeover = self.stored is not None and self.stored.process != claim.process
+        return was_refused_before or is_takeover or self._failure_count >= _LASTING_COUNT
 
     def _add(self, claim: Claim, data: bytes) -> None:
         self._check_is_next(claim)

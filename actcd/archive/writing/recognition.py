@@ -63,6 +63,8 @@ class Tip(NamedTuple):
     """The last known version of the store's users and roles."""
     is_confirmed: bool = False
     """Whether digests were compared. If the store has compacted those revisions, only its raft log vouches for it."""
+    cold: str = ""
+    """The error's text if the last segment is in cold storage. Its digests and its encryption are unknown then."""
 
     def next_chain(self, now_ms: int) -> int:
         """Return the chain of the store's next segments: a new one, unless they are known to continue this tip.
@@ -130,10 +132,7 @@ def _replay(source: Source, first: int, last: int) -> tuple[dict[int, int], int]
 
 
 def read_tip(objects: Objects, line: Line) -> Tip:
-    """Return the end of *line* according to its newest undamaged segment. Raises ObjectsError.
-
-    A cold segment gives no digests, so the store is compared as if it had compacted those revisions.
-    """
+    """Return the end of *line* according to its newest undamaged segment. Raises ObjectsError."""
     progress = (line.claim or Claim()).progress
     positions = [progress.position, line.origin.position if line.origin else Position()]
     entries = (*line.timeline.bases, *line.timeline.changes)
@@ -146,8 +145,9 @@ def read_tip(objects: Objects, line: Line) -> Tip:
             return Tip(line, known, segment.stamp.chain, segment.encrypted, auth)
         except DamagedSegment:
             continue
-        except ColdObject:
-            return Tip(line, Landmarks(entry.last_revision, max(positions), {}))
+        except ColdObject as error:
+            advice = f"{error}, or begin a new timeline with `actcd archive adopt`"
+            return Tip(line, Landmarks(entry.last_revision, max(positions), {}), cold=advice)
     return Tip(line, Landmarks(0, max(positions), {}))
 
 
@@ -178,7 +178,10 @@ def has_forked(source: Source, objects: Objects, before: Tip, now: Timeline) -> 
 
 
 def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Tip:
-    """Return the end of the timeline that the store continues. Raises OtherHistory if there is none."""
+    """Return the end of the timeline that the store continues. Raises OtherHistory if there is none.
+
+    Raises ColdObject if only a cold segment can decide that.
+    """
     cluster_id, owner_id = cluster_and_revision(source)[0], read_identity(objects).owner_id
     own = [line for line in lines if ((line.origin and line.origin.cluster_id) or owner_id) == cluster_id]
     tips = [_with_added_claim(objects, read_tip(objects, line)) for line in own]
@@ -202,7 +205,7 @@ def check_duplicates(source: Source, objects: Objects, later: Sequence[Line], si
     recent = [line for line in later if any(each.last_revision > since_revision for each in line.timeline.changes)]
     try:
         tip = find_timeline(source, objects, recent)
-    except OtherHistory:
+    except (ColdObject, OtherHistory):
         return
     if tip.is_confirmed and max(tip.known.digests, default=0) > since_revision:
         raise BrokenTimeline(f"another writer archives this store in timeline {tip.line.number}")
@@ -233,6 +236,8 @@ def _closest_match(source: Source, objects: Objects, tips: Sequence[Tip]) -> Tip
         except OtherHistory as error:
             fault = fault or error
             continue
+        if tip.cold and possible is None:
+            raise ColdObject(tip.cold)
         if found.is_confirmed and (tip.known.digests or possible is None):
             return found
         possible = possible or found
@@ -261,7 +266,9 @@ def new_origin(source: Source, lines: Sequence[Line], now_ms: int, *, has_restor
 
 
 def check_encryption(objects: Objects, tip: Tip, recipients: Recipients | None) -> None:
-    """Raise Refused if a writer would add readable segments to an encrypted timeline."""
+    """Raise Refused if a writer would add readable segments to an encrypted timeline, and ColdObject if it might."""
+    if tip.cold and recipients is None:
+        raise ColdObject(tip.cold)
     if tip.encrypted and recipients is None:
         raise Refused(f"{objects.url} is encrypted: give this writer the public key, too, by encrypt-to")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Final
 
-from actcd.archive.errors import NoSuchObject, OtherHistory
+from actcd.archive.errors import ColdObject, NoSuchObject, OtherHistory
 from actcd.archive.format.catalog import Catalog, Timeline, changes_from
 from actcd.archive.timelines.addresses import read_peer_urls
 from actcd.archive.timelines.identity import Refused, read_identity, set_owner
@@ -59,7 +59,7 @@ def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float]
     lines = lines_of(objects, list_recent(objects))
     try:
         own = find_timeline(source, objects, lines).line
-    except OtherHistory:
+    except (ColdObject, OtherHistory):
         own = None
     others = [each for each in lines if each is not own]
     if _are_written(objects, [each.timeline for each in others], sleep):

@@ -33,6 +33,13 @@ class SimulationWithRules(Simulation):
     def events(self):
         return (*super().events(), self.throttle, self.throttle, self.make_cold, self.make_cold, self.restart_writer)
 
+    def _work(self):
+        """The operator retrieves the segment that a starting writer waits for."""
+        for writer in self.writers:
+            if "begin a new timeline" in (error := writer.status().error):
+                self.bucket.cold -= {path for path in self.bucket.cold if path in error}
+        super()._work()
+
     def throttle(self):
         """A restore outlasts throttling that is shorter than its timeout."""
         self.bucket.busy_until_s = self.now_s + self.chance.uniform(1, TIMEOUT_S - 1)

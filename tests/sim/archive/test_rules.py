@@ -3,12 +3,13 @@
 import pytest
 
 from actcd.archive.errors import ColdObject
-from actcd.archive.format.catalog import BASE, IDENTITY
+from actcd.archive.format.catalog import BASE, IDENTITY, parse
 from actcd.archive.timelines.writer_lock import STALE_S
 from actcd.archive.writing.jobs import job
 from tests.sim.archive import costs
 from tests.sim.archive.costs import assert_is_archived, costs_of, quiet_world
 from tests.sim.archive.rules import SimulationWithRules
+from tests.sim.archive.simulation import BASE_EVERY_S
 from tests.sim.archive.store import Endpoint
 
 INTERRUPTED = ("error", "the archive is interrupted")
@@ -96,3 +97,41 @@ def test_a_writer_is_seen_although_the_last_version_of_its_lock_is_a_release(wor
     world.others.append(world.production)
     world.production = Endpoint(world._restored_store("drill"))
     assert not world.adopt()
+
+
+@pytest.mark.parametrize("is_same_store", [True, False])
+def test_a_start_waits_for_a_cold_last_segment_which_alone_shows_the_store_and_the_encryption(world, is_same_store):
+    world._end(world.writers)
+    world.scheduler.run(20)
+    if not is_same_store:
+        world.production.store = world._restored_store("restored")
+    world.bucket.cold = set(filter(parse, world.bucket.objects))
+    world._start("m0", world.production)
+    world.scheduler.run(60)
+    assert set(filter(parse, world.bucket.objects)) == world.bucket.cold
+    assert "in cold storage" in world.writers[0].status().error
+    assert world.adopt()
+    world.scheduler.run(60)
+    assert_is_archived(world)
+
+
+def test_short_outages_do_not_end_the_pauses_of_a_refused_base(world):
+    attempts = []
+    world.bucket.refuses_upload = lambda path: BASE in path and not attempts.append(path)
+    world.scheduler.run(2 * BASE_EVERY_S)
+    attempts.clear()
+    for _ in range(60):
+        world.bucket.busy_until_s = world.now_s + 1.5
+        world.scheduler.run(5)
+    assert 0 < len(attempts) <= 6
+
+
+def test_the_first_takeover_at_the_limit_of_versions_is_no_slower(world):
+    world._start("m1", world.production)
+    world.scheduler.run(10)
+    world.bucket.versions_max = world.bucket.versions["0001/writer.json"]
+    writer, standby = world.writers
+    writer.process.kill()
+    world.scheduler.run(2 * STALE_S)
+    assert standby.status().writing
+    assert not {JOB_FAILED, INTERRUPTED} & set(standby.log), "its first attempt has failed"
