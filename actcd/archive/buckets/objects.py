@@ -12,7 +12,7 @@ import os
 import re
 import shutil
 from abc import ABC, abstractmethod
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from datetime import timedelta
 from functools import partial
 from io import BytesIO
@@ -243,7 +243,7 @@ class Bucket(Objects):
     def put_new(self, path: str, data: bytes) -> None:
         if self._has_conditions:
             try:
-                with translated(self.url, path):
+                with self._errors(path):
                     self._upload(path, data, "create")
             except ObjectsError as error:
                 if not _NO_CONDITIONS.search(str(error.__cause__)):
@@ -284,10 +284,13 @@ class Bucket(Objects):
         """Make a request that is safe to repeat."""
 
         def attempt() -> T:
-            with translated(self.url, path):
+            with self._errors(path):
                 return send()
 
         return self._retries.run(attempt) if self._retries else attempt()
+
+    def _errors(self, path: str = "") -> AbstractContextManager[None]:
+        return translated(self.url, path)
 
     def _store_for(self, size_bytes: int) -> Any:
         return self._patient_store if size_bytes >= LARGE_BYTES else self._store
