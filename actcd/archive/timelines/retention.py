@@ -38,9 +38,8 @@ def counted_now_ms(timelines: Iterable[Timeline], now_ms: int, policy: Policy) -
     """
     times_ms = [entry.time_ms for timeline in timelines for entry in timeline.entries if entry.time_ms <= now_ms]
     times_ms.sort(reverse=True)
-    interval_ms = min(max(policy.detail * DAY_MS / 4, HOUR_MS), IDLE_BASE_EVERY_MS)  # one gap must not use up `detail`
     counted_ms = now_ms
-    for time_ms, age_ms in zip(times_ms, counted_ages(times_ms, now_ms, interval_ms), strict=True):
+    for time_ms, age_ms in zip(times_ms, counted_ages(times_ms, now_ms, IDLE_BASE_EVERY_MS), strict=True):
         counted_ms = time_ms + int(age_ms)
         if age_ms > policy.detail * DAY_MS:
             break

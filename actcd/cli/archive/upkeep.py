@@ -61,7 +61,7 @@ def _prune(given: Invocation) -> None:
             sys.stderr.write(f"warning: {reason}; the segments before it are kept\n")
         if plan.now_ms < now_ms:
             print_note(
-                f"ages count from {show_moment(plan.now_ms)}, because nothing was archived for long, or the date is "
+                f"ages count from {show_moment(plan.now_ms)}, because nothing was archived for days, or the date is "
                 "wrong"
             )
         old = plan.entries

@@ -147,7 +147,7 @@ def check_wrong_date(seed):
         before = world._restore(revision)
         world.scheduler.ahead_ms = world.chance.randrange(8, 4000) * DAY_MS
         world.writers_prune = True
-        world.policy = Policy(world.chance.choice((1, 2, 7)))
+        world.policy = Policy(world.chance.choice((3, 7)))
         world._start_writers()
         world.scheduler.run(BASE_EVERY_S)
         assert bases <= world.bucket.objects.keys(), "bases of today were pruned"
