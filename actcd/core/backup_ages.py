@@ -11,7 +11,7 @@ _GAP_INTERVALS_MAX: Final = 2
 
 
 def counted_ages(times: Iterable[float], now: float, interval: float) -> Iterator[float]:
-    """Yield the age of the backup at each of *times*, which begin with the newest. All values have the same unit.
+    """Yield the ages of the backups that were taken at *times*, newest first. All values have the same unit.
 
     An age is the sum of the gaps up to *now*, each of which counts as at most twice the usual *interval*.
     """

@@ -109,8 +109,9 @@ def open_objects(
         }
         return store.from_url(url, **settings)
 
+    retries = Retries(timeout_s, on_wait, sleep=pause) if on_wait else None
     try:
-        bucket = Bucket(connect(1, {}), url, connect, Retries(timeout_s, on_wait, sleep=pause) if on_wait else None)
+        bucket = Bucket(connect(1, {}), url, connect, retries)
     except (exceptions.BaseError, ValueError) as error:
         raise ArchiveError(f"{url} cannot be used: {summary(error)}") from error
     bucket.open_endpoint = open_endpoint(os.environ, scheme, config)

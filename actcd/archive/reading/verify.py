@@ -85,7 +85,7 @@ def _fault(entry: Entry, copies: Copies) -> str:
 
 def _wrong_states(timeline: Timeline, base: Entry, copies: Copies) -> Iterator[str]:
     """Compare the hashes of the source in *base* with the base itself, and with the changes that lead to it."""
-    if base not in timeline.bases:  # pruned meanwhile
+    if base not in timeline.bases:  # pruning has removed it since the first listing
         return
     opened = {base}
 

@@ -116,7 +116,7 @@ class Claims:
             self._failure_count = 0
 
     def _should_add(self, claim: Claim) -> bool:
-        """Return whether the refusal of *claim* lasts. A takeover cannot wait for further attempts to show that."""
+        """Return whether a refused *claim* goes to `writers/`: after lasting refusals, and at once in a takeover."""
         was_refused_before = self.newest is not self.stored
         is_takeover = self.stored is not None and self.stored.process != claim.process
         return was_refused_before or is_takeover or self._failure_count >= _LASTING_COUNT

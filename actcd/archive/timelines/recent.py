@@ -30,7 +30,9 @@ def list_recent(objects: Objects, earlier: Catalog | None = None) -> Catalog:
     The changes begin where they do in an *earlier* result, whose states a reader may be using.
     """
     first_page = objects.page()
-    if len(first_page) < objects.page_count or (last := _last_timeline(objects, first_page)) is None:
+    is_small = len(first_page) < objects.page_count
+    last = None if is_small else _last_timeline(objects, first_page)
+    if last is None:
         return Catalog.of(objects.list())
     starts = {each.number: each.listed_from for each in earlier.timelines} if earlier else {}
     timelines: list[Timeline] = []

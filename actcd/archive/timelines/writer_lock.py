@@ -101,7 +101,7 @@ class WriterLock:
         if progress.revision > self._archived:
             self._archived, self._changed_s = progress.revision, now_s
         if self._is_due(now_s):
-            with suppress(ObjectExists):  # the next call reads who was faster
+            with suppress(ObjectExists):  # the next call finds the other writer's claim
                 self._write(now_s, progress)
         return True
 

@@ -64,7 +64,7 @@ def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float]
     others = [each for each in lines if each is not own]
     if _are_written(objects, [each.timeline for each in others], sleep):
         raise Refused(f"another running cluster is being archived in {objects.url}: stop it first. Nothing was changed")
-    lines = lines_of(objects, list_recent(objects))  # writers may have added their last changes meanwhile
+    lines = lines_of(objects, list_recent(objects))  # writers may have added segments during that wait
     new = new_origin(source, [each for each in lines if own is None or each.number != own.number], now_ms)
     set_owner(objects, lines, new.cluster_id)
     if own is not None:

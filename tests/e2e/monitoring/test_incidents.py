@@ -1,4 +1,4 @@
-"""The log alone explains an incident: what has happened, and to whom. The member has TLS, users and extensions."""
+"""Causes incidents at a member with TLS, users and extensions, and checks that its log names the event and client."""
 
 import json
 import logging

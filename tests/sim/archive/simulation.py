@@ -106,7 +106,7 @@ class Writer:
 class Simulation:
     def __init__(self, seed, *, is_verbose=False):
         self.chance = chance = random.Random(seed)
-        """Each event gets a new generator, so that a change of the product leaves the story of a seed as it is."""
+        """Each event gets a new generator, so that a change of the product does not change the events of a seed."""
         self._seed, self._load = seed, random.Random(f"{seed} load")
         self.scheduler = Scheduler(random.Random(f"{seed} timing"))
         self.bucket = SimulatedBucket(self.scheduler)
@@ -129,7 +129,7 @@ class Simulation:
         self._mute_s = 0.0
         """When production was last unable to write to the archive, or was copied."""
         self._dismissed = set()
-        """Timelines in place of which an earlier one was adopted."""
+        """The numbers of timelines that `adopt` has rejected in favour of an earlier one."""
         self._cleanup = ExitStack()
 
     def say(self, text):

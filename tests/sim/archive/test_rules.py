@@ -1,4 +1,4 @@
-"""A writer in a bucket with rules: its costs, and what it logs."""
+"""The requests, uploads and log lines of a writer whose bucket throttles, refuses uploads or has cold objects."""
 
 import pytest
 

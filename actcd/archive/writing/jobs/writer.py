@@ -34,7 +34,7 @@ _STANDBY_REPORT_MS: Final = 15_000
 
 @final
 class WriterActor(NodeActor[object]):
-    """Makes no requests, so its state can always be asked for.
+    """Coordinates the jobs. It never blocks on the store or the bucket, so it can always report its status.
 
     Owns: the session with its buffer of changes, and the errors of all jobs. Tells: the jobs. Fails when: never by
     itself; an archive that is refused ends it with that error.
