@@ -1,9 +1,11 @@
 """The requests, uploads and log lines of a writer whose bucket throttles, refuses uploads or has cold objects."""
 
+from collections import Counter
+
 import pytest
 
 from actcd.archive.errors import ColdObject
-from actcd.archive.format.catalog import BASE, IDENTITY, parse
+from actcd.archive.format.catalog import BASE, CHANGES, IDENTITY, parse
 from actcd.archive.timelines.writer_lock import STALE_S
 from actcd.archive.writing.jobs import job
 from tests.sim.archive import costs
@@ -24,6 +26,20 @@ def world():
         made._start("m0", made.production)
         made.scheduler.run(30)
         yield made
+
+
+def refuse_uploads(world, is_refused):
+    """Return a list that gets the time and path of each refused upload."""
+    attempts = []
+
+    def refuses(path):
+        if is_refused(path):
+            attempts.append((world.now_s, path))
+            return True
+        return False
+
+    world.bucket.refuses_upload = refuses
+    return attempts
 
 
 def test_restores_are_right_and_alerts_are_true():
@@ -116,8 +132,7 @@ def test_a_start_waits_for_a_cold_last_segment_which_alone_shows_the_store_and_t
 
 
 def test_short_outages_do_not_end_the_pauses_of_a_refused_base(world):
-    attempts = []
-    world.bucket.refuses_upload = lambda path: BASE in path and not attempts.append(path)
+    attempts = refuse_uploads(world, lambda path: BASE in path)
     world.scheduler.run(2 * BASE_EVERY_S)
     attempts.clear()
     for _ in range(60):
@@ -135,3 +150,19 @@ def test_the_first_takeover_at_the_limit_of_versions_is_no_slower(world):
     world.scheduler.run(2 * STALE_S)
     assert standby.status().writing
     assert not {JOB_FAILED, INTERRUPTED} & set(standby.log), "its first attempt has failed"
+
+
+@pytest.mark.parametrize(("kind", "pause_s", "span_s"), [(CHANGES, 30, 200), (BASE, 600, 2000)])
+def test_the_pauses_of_a_large_upload_stop_growing(world, monkeypatch, kind, pause_s, span_s):
+    monkeypatch.setattr(job, "_REFUSED_BYTES_PER_S", 0.01)
+    attempts = refuse_uploads(world, lambda path: kind in path)
+    world.scheduler.run(span_s)
+    times_s = [time_s for time_s, path in attempts if path == attempts[0][1]]
+    assert times_s[-1] - times_s[-2] == pytest.approx(pause_s, abs=1)
+
+
+def test_a_refused_merge_is_tried_three_times_and_its_parts_stay_restorable(world):
+    attempts = refuse_uploads(world, lambda path: costs.is_merged(path, world.bucket))
+    world.scheduler.run(400)
+    assert max(Counter(path for _, path in attempts).values()) == 3
+    assert_is_archived(world)

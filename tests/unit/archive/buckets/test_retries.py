@@ -28,4 +28,5 @@ def test_only_a_bucket_that_may_recover_is_waited_for(error, has_succeeded, wait
     with pytest.raises(error):
         retries.run(fail)
     assert sum(pauses) == waited_s
+    assert all(pause_s <= 2 for pause_s in pauses)
     assert notes == (["waiting up to 30 s, because it fails"] if waited_s else [])
