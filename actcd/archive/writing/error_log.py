@@ -1,34 +1,21 @@
-"""The current errors of a recording, each logged once a minute however often its job retries."""
+"""The current errors of a recording. Each failure is logged; the log limits the rate of these lines."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING
 
 from actcd.core.errors import NotSupportedForLearner
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     import structlog
-
-    from actcd.archive.writing.recorder import Now
-
-_REPEATED_MS: Final = 60_000
-
-
-class _Logged(NamedTuple):
-    text: str
-    delays_backup: bool
-    time_ms: int
 
 
 class ErrorLog:
     """The last error of each job."""
 
-    def __init__(self, logger: structlog.stdlib.BoundLogger, clocks: Callable[[], Now]) -> None:
+    def __init__(self, logger: structlog.stdlib.BoundLogger) -> None:
         self._logger = logger
-        self._clocks = clocks
-        self._errors: dict[str, _Logged] = {}
+        self._errors: dict[str, str] = {}
         self.failure_count = 0
 
     def __contains__(self, job: str) -> bool:
@@ -40,17 +27,12 @@ class ErrorLog:
     @property
     def current(self) -> str:
         """The error of the job that has failed for the longest time; empty if all jobs work."""
-        return next((each.text for each in self._errors.values()), "")
+        return next(iter(self._errors.values()), "")
 
     def note(self, job: str, error: Exception, *, delays_backup: bool = True) -> None:
         """Record that *job* has failed."""
-        text, now_ms = str(error), self._clocks().monotonic_ms
+        text = self._errors[job] = str(error)
         self.failure_count += 1
-        before = self._errors.get(job)
-        is_same = before and before.text == text and before.delays_backup == delays_backup
-        if before and is_same and now_ms - before.time_ms < _REPEATED_MS:
-            return
-        self._errors[job] = _Logged(text, delays_backup, now_ms)
         if NotSupportedForLearner.text.removeprefix("etcdserver: ") in text:
             self._logger.info("this member writes the archive only after its promotion", job=job)
         elif delays_backup:
@@ -65,6 +47,6 @@ class ErrorLog:
     def clear(self, job: str | None = None) -> None:
         """Record that *job* works; by default, that all do."""
         jobs = list(self._errors) if job is None else [job]
-        cleared = [each for each in jobs if self._errors.pop(each, None)]
+        cleared = [each for each in jobs if self._errors.pop(each, None) is not None]
         if cleared and not self._errors:
             self._logger.info("the archive continues")

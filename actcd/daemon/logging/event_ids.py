@@ -14,6 +14,7 @@ LIBRARY: Final = "library"
 MESSAGES: Final = {
     "actor-crashed": ("an actor crashed; the process ends, and recovers from disk when it is started again"),
     "apply-slow": "apply request took too long",
+    "archive-awaits-promotion": "this member writes the archive only after its promotion",
     "archive-clock-changed": "the clock was changed, so recorded times are inexact",
     "archive-cold-object": "an object is in cold storage",
     "archive-deletion-denied": "merged segments cannot be deleted, so they stay",

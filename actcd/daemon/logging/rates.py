@@ -33,6 +33,9 @@ class Rate(NamedTuple):
 
 
 RATES: Final = {
+    "archive-awaits-promotion": Rate(1, 60.0, ("extension",)),
+    "archive-interrupted": Rate(1, 60.0, ("extension", "job", "error")),
+    "archive-job-failed": Rate(1, 60.0, ("extension", "job", "error")),
     "auth-changed": Rate(1000, 0.1),
     "call-crashed": Rate(1, 10.0),
     "connection-ended": Rate(1, 1.0, ("peer",)),
