@@ -44,7 +44,7 @@ MODULES: Final = {
     "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries queued_writes"
     " reads watch_streams writes",
     "actors/wal": "actor full_disk stall_detector",
-    "core": "metrics request_id steps tuples types",
+    "core": "log_rates metrics request_id steps tuples types",
     "core/alarms": "alarm_store quota",
     "core/apply": "applier cost effects entry_kinds fast_path guarded header kv lease_moves metrics operations"
     " overload range txn validation write_admission",
@@ -66,7 +66,7 @@ MODULES: Final = {
     "net/rafthttp": "body messages response stream_codec streams",
     "services": "decode pending_write",
     "services/gateway": "json_codec json_steps",
-    "services/interceptors": "admission availability request_duration",
+    "services/interceptors": "admission availability refusals request_duration",
     "services/rpc": "kv watch",
     "storage": "gate leveldb leveldb_files leveldb_opening leveldb_reader leveldb_writer",
     "storage/bbolt": "builder load reader status",

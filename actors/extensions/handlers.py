@@ -38,7 +38,7 @@ from actcd.core.printable import logged_key, shortened
 from actcd.net.rpc import OK, Code, Status
 from actcd.services.extension_routes import NO_LOGIN, lacks_login
 from actcd.services.gateway.calls import HTTP_STATUS, error_body
-from actcd.services.interceptors.refusals import log_refusal
+from actcd.services.interceptors.refusals import RefusalLog
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -64,6 +64,7 @@ class Handlers:
     def __init__(self, actor: object, node: NodeApi, declared: Declared) -> None:
         self._node = node
         self._declared = declared
+        self._refusals = RefusalLog(node.logger, node.clock.monotonic_s)
         names = {*(route.handler for route in declared.routes.values()), *(name for _, name in declared.guards)}
         self._methods = {name: getattr(actor, name) for name in names}
         """Bound before setup, which may set attributes of the same names."""
@@ -131,7 +132,7 @@ class Handlers:
         if route is None or route.verb not in verbs:
             self._respond(asked, Response("Method Not Allowed\n", 405, {"allow": ", ".join(verbs)}))
         elif not route.is_public and lacks_login(asked.rules, asked.identity):  # another verb of the path is public
-            log_refusal(self._node.logger, UserEmpty(), asked.identity.user, http.peer, http.path)
+            self._refusals.note(UserEmpty(), asked.identity.user, http.peer, http.path)
             self._refuse(asked, NO_LOGIN)
         else:
             with ExitStack() as clients:

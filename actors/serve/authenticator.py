@@ -10,7 +10,7 @@ from actcd.core.errors import EtcdError, InvalidAuthToken, UserNotFound
 from actcd.net import supervision
 from actcd.services.concurrency.inner import InnerContext
 from actcd.services.interceptors.auth import certified_name, token_in
-from actcd.services.interceptors.refusals import REFUSALS, log_refusal
+from actcd.services.interceptors.refusals import REFUSALS, RefusalLog
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -69,7 +69,7 @@ class Authenticator:
         self._reads = reads
         self._now_s = now_s
         self._timeout_s = timeout_s
-        self._logger = logger
+        self._refusals = RefusalLog(logger, now_s)
         self._client_cert_auth = client_cert_auth
         self._applied_index = 0
         self._waiting: dict[_Waiting, None] = {}
@@ -122,7 +122,7 @@ class Authenticator:
             user, has_expired = self._user_of(context), False
         if isinstance(error, UserNotFound) and user in self.rules.users:
             return  # the missing user is not the caller, but the subject of its request
-        log_refusal(self._logger, error, user, context.peer, context.method, key, has_expired=has_expired)
+        self._refusals.note(error, user, context.peer, context.method, key, has_expired=has_expired)
 
     def _user_of(self, context: Context) -> str:
         if isinstance(context, InnerContext) and context.caller.user:

@@ -64,7 +64,7 @@ class Admission:
         self.is_active = self.is_measuring = self.has_rates = False
         self.rates = Rates()
         self.meter = LoadMeter(now_s, thread_s)
-        self.events = LimitEvents(logger)
+        self.events = LimitEvents(now_s, logger)
         self._measure_until_s = 0.0
         self._random = Random(0)
         self._samplers: list[Sampler] = []

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.log_rates import LogRates
 from actcd.core.metrics import Sample
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     import structlog
 
@@ -20,10 +21,12 @@ REFUSED: Final = "refused"
 
 
 class LimitEvents:
-    """Belongs to the listener's thread."""
+    """Belongs to the listener's thread. *now_s* returns monotonic seconds."""
 
-    def __init__(self, logger: structlog.stdlib.BoundLogger) -> None:
+    def __init__(self, now_s: Callable[[], float], logger: structlog.stdlib.BoundLogger) -> None:
+        self._now_s = now_s
         self._logger = logger
+        self._rates = LogRates()
         self._counts: Counter[tuple[Limit, str]] = Counter()
         self._taken: Counter[tuple[Limit, str]] = Counter()
 
@@ -38,9 +41,13 @@ class LimitEvents:
         self._counts[key] += 1
         fields = {"limit": limit.name, "count": self._counts[key], "user": user, "remote": context.peer}
         if limit.report_only:
-            self._logger.warning("requests exceed a limit that only reports", would_be=action, **fields)
+            fields["would_be"] = action
+            if self._rates.admit("limit-reported", fields, self._now_s()):
+                self._logger.warning("requests exceed a limit that only reports", **fields)
         else:
-            self._logger.warning("requests exceed a limit", action=action, **fields)
+            fields["action"] = action
+            if self._rates.admit("limit-exceeded", fields, self._now_s()):
+                self._logger.warning("requests exceed a limit", **fields)
 
     def take(self) -> tuple[tuple[Limit, str, int], ...]:
         """Return the counts since the previous call."""

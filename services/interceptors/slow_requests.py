@@ -1,4 +1,4 @@
-"""Logs slow requests: the first ones of a period individually, the others as a single line with their number.
+"""Logs slow requests: individually up to the rate of `request-slow`, the others as a single line with their number.
 
 etcd logs each one.  An overloaded server then spends its remaining time on the log, and the cause is hard to find in
 it.  The newest slow requests are also kept for /debug/requests.
@@ -10,6 +10,7 @@ from collections import Counter, deque
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import unquote
 
+from actcd.core.log_rates import LogRates
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.interceptors.request_stringer import entry_to_string, request_to_string
 
@@ -20,10 +21,8 @@ if TYPE_CHECKING:
 
     from actcd.net.rpc import Call
 
-LINES_MAX: Final = 10
-"""Slow requests that are logged individually in PERIOD_S; the others are only counted."""
-
 PERIOD_S: Final = 10.0
+"""A summary covers this time from its first request."""
 EXTENSION_NAME: Final = "actcd-extension-name"
 """Metadata of an extension's calls: its percent-encoded name."""
 KEPT_MAX: Final = 100
@@ -62,7 +61,7 @@ class SlowRequests:
         self._on_slow_request = tell
         self.newest: deque[SlowRequest] = deque(maxlen=KEPT_MAX)
         self._period_end_s = 0.0
-        self._lines = 0
+        self._rates = LogRates()
         self._not_logged: Counter[str] = Counter()
         self._longest_s = 0.0
 
@@ -79,14 +78,11 @@ class SlowRequests:
         self.newest.append(slow)
         self._on_slow_request(slow)
         self.tick(now_s)
-        if not self._lines:
-            self._period_end_s = now_s + PERIOD_S
-        if self._lines < LINES_MAX:
-            self._lines += 1
+        fields = {"method": method, "peer": peer}
+        if self._rates.admit("request-slow", fields, now_s):
             self._log.warning(
                 "request stats",
-                method=method,
-                peer=peer,
+                **fields,
                 **self._author_of(call),
                 took_s=took_s,
                 request=entry_to_string(request) if isinstance(request, bytes) else request_to_string(request),
@@ -94,6 +90,8 @@ class SlowRequests:
                 response_bytes=answer_bytes,
             )
         else:
+            if not self._not_logged:
+                self._period_end_s = now_s + PERIOD_S
             self._not_logged[method] += 1
             self._longest_s = max(self._longest_s, took_s)
 
@@ -109,17 +107,16 @@ class SlowRequests:
 
     def tick(self, now_s: float) -> None:
         """Log the number of requests that were not logged individually, when the period is over."""
-        if not self._lines or now_s < self._period_end_s:
+        if not self._not_logged or now_s < self._period_end_s:
             return
-        if self._not_logged:
-            self._log.warning(
-                "more slow requests",
-                count=self._not_logged.total(),
-                methods=dict(self._not_logged.most_common()),
-                longest_s=self._longest_s,
-                period_s=PERIOD_S,
-            )
-        self._lines, self._longest_s = 0, 0.0
+        self._log.warning(
+            "more slow requests",
+            count=self._not_logged.total(),
+            methods=dict(self._not_logged.most_common()),
+            longest_s=self._longest_s,
+            period_s=PERIOD_S,
+        )
+        self._longest_s = 0.0
         self._not_logged.clear()
 
 

@@ -8,8 +8,8 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from actcd.config.schema import DECLARED
+from actcd.core.log_rates import RATES, Rate
 from actcd.daemon.logging.event_ids import LIBRARY, MESSAGES
-from actcd.daemon.logging.rates import RATES, Rate
 from tests.tidy.sources import MAY_IMPORT, ROOT, modules, nodes_of, parsed
 
 if TYPE_CHECKING:

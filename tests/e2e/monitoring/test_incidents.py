@@ -18,7 +18,7 @@ import structlog
 
 from actcd import Client, Node, testing
 from actcd.client import EtcdError
-from actcd.daemon.logging.rates import RATES
+from actcd.core.log_rates import RATES
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.forked import run_command
 from tests.e2e.grpc_proxies import actcd_proxy, proxying

@@ -48,7 +48,7 @@ class WriterActor(NodeActor[object]):
         self._world = world
         self._process = process
         self._ended: Callable[[Exception | None], None] | None = ended
-        self._errors = ErrorLog(world.logger)
+        self._errors = ErrorLog(world.logger, world.clocks)
         self._lock_source = Borrowed(world.source)
         self._session: Session | None = None
         self._number = 0

@@ -4,8 +4,9 @@ from contextlib import suppress
 
 from structlog import DropEvent
 
+from actcd.core.log_rates import SUBJECTS_MAX, LogRates
 from actcd.daemon.logging.event_ids import MESSAGES
-from actcd.daemon.logging.rates import SUBJECTS_MAX, RateLimit
+from actcd.daemon.logging.rates import RateLimit
 
 
 def test_a_flood_is_counted_and_hides_no_other_event():
@@ -43,3 +44,12 @@ def test_too_many_subjects_share_a_rate_until_others_have_rested():
     assert len(rejections(limit, [f"host{number}:1" for number in range(10 * SUBJECTS_MAX)])) == SUBJECTS_MAX + 1
     now_s += 60
     assert rejections(limit, ["a:1", "b:1"]) == [("a:1", 0), ("b:1", 0)]
+
+
+def test_a_line_that_its_caller_has_admitted_keeps_its_count():
+    limit, rates, counts = RateLimit(lambda: 0), LogRates(), []
+    for now_s in (0, 1, 2, 10):
+        fields = {"event": MESSAGES["limit-exceeded"]}
+        if rates.admit("limit-exceeded", fields, now_s):
+            counts.append(limit(None, "", fields).get("skipped"))
+    assert counts == [None, 2]

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import structlog
 
+from actcd.core.log_rates import RATES
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.raft_internal_pb2 import InternalAuthenticateRequest, InternalRaftRequest, RequestHeader
 from actcd.services.interceptors.request_stringer import CHARACTERS_MAX, entry_to_string, request_to_string
-from actcd.services.interceptors.slow_requests import EXTENSION_NAME, KEPT_MAX, LINES_MAX, PERIOD_S, SlowRequests
+from actcd.services.interceptors.slow_requests import EXTENSION_NAME, KEPT_MAX, PERIOD_S, SlowRequests
 from tests.support.fakes import FakeCall, FakeClock
+
+LINES_MAX = RATES["request-slow"].burst
 
 
 class Of(FakeCall):
