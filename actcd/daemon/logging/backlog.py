@@ -36,10 +36,7 @@ class Backlog:
         self._stream = stream
         self._notice = notice
         self._bytes_max = bytes_max
-        self.reset()
-
-    def reset(self) -> None:
-        """Begin without lines.  No other thread may use the backlog meanwhile."""
+        self._pid = os.getpid()
         self._lock = Lock()
         self._lines: deque[bytes] = deque()
         self._size_bytes = 0
@@ -50,6 +47,10 @@ class Backlog:
         """Lines that are written, or counted in a notice."""
 
     def write(self, line: bytes, /) -> None:
+        if os.getpid() != self._pid:  # a fork, such as a job of multiprocessing, may end without waiting for a thread
+            self._stream.write(line)
+            self._stream.flush()
+            return
         with self._lock:
             while self._lines and self._size_bytes + len(line) > self._bytes_max:
                 self._size_bytes -= len(self._lines.popleft())
@@ -105,11 +106,5 @@ def finish_logs() -> None:
         backlog.finish()
 
 
-def _after_fork() -> None:
-    """Leave the present lines to the parent, which has kept the threads that write them."""
-    while _busy:
-        _busy.pop().reset()
-
-
 if hasattr(os, "register_at_fork"):  # Windows has no fork
-    os.register_at_fork(after_in_child=_after_fork)
+    os.register_at_fork(after_in_child=_busy.clear)  # the parent has kept the threads that write the present lines

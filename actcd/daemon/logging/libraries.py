@@ -11,7 +11,7 @@ import sys
 import threading
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final
 
 import structlog
 
@@ -22,6 +22,9 @@ if TYPE_CHECKING:
 _LEVEL_OF_METHOD: Final = {**logging.getLevelNamesMapping(), "EXCEPTION": logging.ERROR}
 _NOT_FIELDS: Final = frozenset(("_record", "message", "asctime"))
 """ExtraAdder's input, and the attributes that the formatter of another handler leaves in a record."""
+_DEFAULT_PROCESSORS: Final = tuple(structlog.get_config()["processors"])
+_DEFAULT_OUTPUT: Final = structlog.PrintLogger()
+"""The output of structlog's loggers, unless their user has chosen another."""
 
 
 def route_libraries(log: BoundLogger) -> None:
@@ -29,7 +32,10 @@ def route_libraries(log: BoundLogger) -> None:
     root = logging.getLogger()
     root.handlers[:] = [_Routed(log)]
     root.setLevel(log.level)
-    structlog.configure(processors=[structlog.contextvars.merge_contextvars, partial(_route_structlog, log)])
+    structlog.configure(
+        processors=[structlog.contextvars.merge_contextvars, partial(_route_structlog, log), *_DEFAULT_PROCESSORS],
+        logger_factory=lambda *_names: _DEFAULT_OUTPUT,
+    )
     logging.captureWarnings(capture=True)
     threading.excepthook = partial(_log_crash_of_thread, log)
     sys.unraisablehook = partial(_log_ignored_exception, log)
@@ -42,8 +48,10 @@ def set_level_of_libraries(level: int) -> None:
         root.setLevel(level)
 
 
-def _route_structlog(log: BoundLogger, _logger: object, method: str, call: EventDict) -> NoReturn:
-    """Forward a call of structlog's default logger, as its last processor."""
+def _route_structlog(log: BoundLogger, output: object, method: str, call: EventDict) -> EventDict:
+    """Forward a call of structlog's default logger. A logger with an output of its own keeps it."""
+    if output is not _DEFAULT_OUTPUT:
+        return call
     level = _LEVEL_OF_METHOD.get(method.upper(), logging.INFO)
     _write(log.bind(logger="structlog"), level, call.pop("event", ""), call)
     raise structlog.DropEvent

@@ -1,8 +1,8 @@
 """The log, with lines in etcd's format.
 
 Each line has the keys ``level ts caller msg``, for warnings and errors ``event``, then the fields, as JSON or (for a
-terminal) separated by tabs.  Fields named password, token or value are redacted, as are recognizable secrets in any
-text.  The messages are literals at their call sites, and are listed in docs/log-events.md.
+terminal) separated by tabs.  Fields with names such as password, token or value are redacted, as are recognizable
+secrets in any text.  The messages are literals at their call sites, and are listed in docs/log-events.md.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import contextlib
 import json
 import logging
 import math
+import os
 import sys
 import threading
 import time
@@ -22,6 +23,7 @@ from collections.abc import Set as AbstractSet
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
+from weakref import WeakSet
 
 import structlog
 
@@ -57,7 +59,7 @@ ITEMS_MAX = 64
 
 _SEARCHED_LENGTH_MAX = 4 * FIELD_LENGTH_MAX
 """Limits the time of the search for secrets. A key with its certificates is shorter."""
-_SECRET_NAMES = ("password", "token", "value", "passwords", "tokens", "values")
+_SECRET_NAMES = ("password", "token", "value", "passwords", "tokens", "values", "authorization", "cookie")
 _NUMBER_OF_LEVEL = {
     "debug": logging.DEBUG,
     "info": logging.INFO,
@@ -216,6 +218,10 @@ class _Log:
         self.newest = newest
         self.peer_names = names
         self._streams = streams
+        self.renew_lock()
+        _logs.add(self)
+
+    def renew_lock(self) -> None:
         self._lock = threading.RLock()  # a garbage collection during a write can log a warning
 
     def _write(self, line: str) -> None:
@@ -240,6 +246,19 @@ class _Log:
 
     debug = info = warning = warn = error = exception = _write
     critical = fatal = _write_last
+
+
+_logs: WeakSet[_Log] = WeakSet()
+
+
+def _after_fork() -> None:
+    """Replace the locks, which threads of the parent may have held."""
+    for log in _logs:
+        log.renew_lock()
+
+
+if hasattr(os, "register_at_fork"):  # Windows has no fork
+    os.register_at_fork(after_in_child=_after_fork)
 
 
 def _filter_by_level(log: _Log, method: str, call: structlog.typing.EventDict) -> structlog.typing.EventDict:

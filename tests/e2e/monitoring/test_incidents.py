@@ -208,6 +208,7 @@ def test_each_incident_is_explained(member):
             member.wait_for_line(**fields)
     assert "secret" not in member.server.log_path.read_text()
     assert member.lines(user="", method=re.compile("Status|Range|Watch"), level="warn") == [], "the proxy's probes"
+    assert member.lines(key="health") == [], "the proxy's health checks"
     assert len(member.lines(event="tls-client-rejected")) == 1
     assert fields_with_two_types(member.lines()) == []
     commands = re.findall(r"(?m)^jq .*", (ROOT / "docs/troubleshooting.md").read_text())

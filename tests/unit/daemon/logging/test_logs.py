@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import logging
+import subprocess
 import sys
 import threading
 from datetime import UTC, datetime, timedelta, timezone
@@ -305,6 +306,52 @@ def test_fields_of_libraries_may_have_any_name_and_value() -> None:
     assert first["caller"].startswith("logging/test_logs.py:")
     assert second.items() >= {"msg": "odd", "self": 1, "2": 3, "event": "shop-odd", "token": "<redacted>"}.items()
     assert third["msg"] == "endless"
+
+
+@pytest.mark.usefixtures("root_logger")
+def test_a_structlog_logger_with_an_output_of_its_own_keeps_it() -> None:
+    stream, own = io.BytesIO(), io.StringIO()
+    route_libraries(logger_on(stream))
+    structlog.wrap_logger(structlog.PrintLogger(own)).info("sold")
+    assert "sold" in own.getvalue()
+    assert lines_of(stream) == []
+
+
+def test_credentials_among_the_headers_of_a_request_are_redacted() -> None:
+    stream = io.BytesIO()
+    logger_on(stream).info("asked", headers={"authorization": "a.1", "cookie": "b", "host": "c"})
+    assert lines_of(stream)[0]["headers"] == {"authorization": "<redacted>", "cookie": "<redacted>", "host": "c"}
+
+
+FORKING = """
+import os, signal, threading, warnings
+from actcd.config.schema import Logging
+from actcd.daemon.logging.logger import make_logger, open_stream
+
+class Stalled:
+    flush = isatty = bool
+
+    def write(self, line):
+        if os.getpid() == parent:
+            writes.set()
+            threading.Event().wait()
+
+warnings.simplefilter("ignore")
+parent, writes = os.getpid(), threading.Event()
+log = make_logger(Logging(log_outputs=("a", "stdout")), lambda name, _: Stalled() if name == "a" else open_stream(name))
+threading.Thread(target=log.info, args=["parent"], daemon=True).start()
+writes.wait()
+if not os.fork():
+    signal.alarm(30)
+    log.info("child")
+    os._exit(0)
+os.wait()
+"""
+
+
+def test_a_fork_during_a_write_of_another_thread_can_log_and_end_at_once() -> None:
+    output = subprocess.check_output([sys.executable, "-c", FORKING])
+    assert json.loads(output)["msg"] == "child"
 
 
 def test_warnings_of_the_configuration_are_logged() -> None:
