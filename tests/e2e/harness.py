@@ -37,6 +37,9 @@ POLL_INTERVAL_S: Final = 0.005
 CONFIG_FILE_NAME: Final = "config.yaml"
 ACTCD: Final = (sys.executable, "-m", "actcd")
 
+LONG_TIMEOUTS: Final = {"ETCDCTL_DIAL_TIMEOUT": "60s", "ETCDCTL_COMMAND_TIMEOUT": "60s"}
+"""The environment of commands that must reach a member. A busy machine can pause for longer than their defaults."""
+
 SHORT_TIMEOUTS: Final[Mapping[str, object]] = {"heartbeat-interval": 20, "election-timeout": 100}
 """For tests that restart servers often. The shortest lease is then 1 s."""
 

@@ -3,12 +3,12 @@
 from actcd.archive.format.catalog import Catalog
 from actcd.cli.client import program
 from tests.e2e.archive.recordings import WAIT_S
-from tests.e2e.harness import wait_for
+from tests.e2e.harness import LONG_TIMEOUTS, wait_for
 from tests.e2e.recovery.snapshots import restored
 
 
 def run(*arguments):
-    return program.run(["archive", *map(str, arguments)], {})
+    return program.run(["archive", *map(str, arguments)], LONG_TIMEOUTS)
 
 
 def reaches(objects, revision, timeline=1):

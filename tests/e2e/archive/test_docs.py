@@ -19,7 +19,7 @@ from actcd.archive.format.catalog import Catalog
 from actcd.cli.client import program
 from actcd.services.http.metric_families import FAMILIES
 from tests.e2e.archive.recordings import recording
-from tests.e2e.harness import ROOT, actcd, reserve_port, wait_for
+from tests.e2e.harness import LONG_TIMEOUTS, ROOT, actcd, reserve_port, wait_for
 from tests.e2e.installation.code_blocks import blocks
 
 pytestmark = pytest.mark.e2e
@@ -39,7 +39,7 @@ def test_the_page(make_server, tmp_path, monkeypatch, capsys):
     def run(command):
         words = shlex.split(here(command), comments=True)
         assert words.pop(0) == "actcd"
-        assert program.run(words, {"ETCDCTL_ENDPOINTS": server.endpoint}) == 0, command
+        assert program.run(words, {"ETCDCTL_ENDPOINTS": server.endpoint, **LONG_TIMEOUTS}) == 0, command
         return capsys.readouterr().out
 
     shell = [line for block in blocks("archive.md", "sh") for line in block.splitlines()]
@@ -85,7 +85,11 @@ def test_the_drill_passes_beside_production_and_leaves_nothing(make_server, tmp_
         script = re.sub(
             "42379|42380", lambda port: str((clients if port[0] == "42379" else peers).getsockname()[1]), script
         )
-        environment = {**os.environ, "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+        environment = {
+            **os.environ,
+            **LONG_TIMEOUTS,
+            "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
+        }
         with recording(server, objects) as (writer, _):
             revision = client.put("/config/color", "blue")
             wait_for(lambda: Catalog.of(objects.list()).latest() >= revision, 20.0, "the key is in the archive")

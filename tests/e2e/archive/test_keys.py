@@ -16,6 +16,7 @@ from actcd.cli.archive import points
 from actcd.cli.client import program
 from actcd.proto.rpc_pb2 import LeaseGrantRequest, StatusRequest
 from actcd.testing import Node
+from tests.e2e.harness import LONG_TIMEOUTS
 from tests.support.archives import Source
 
 if TYPE_CHECKING:
@@ -40,7 +41,7 @@ def test_keys_are_written_back(
 
     def run(*arguments, code=0):
         command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={server.endpoint}", "--prefix=/app/"]
-        assert program.run([*command, *arguments], {}) == code
+        assert program.run([*command, *arguments], LONG_TIMEOUTS) == code
         return capsys.readouterr()
 
     with Client(server.endpoint) as etcd:
@@ -79,11 +80,11 @@ def test_an_archive_of_another_cluster_is_refused(
     source.write((b"/wrong", b"x"))
     source.save()
     command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={server.endpoint}", "--prefix=", "--revision=2"]
-    assert program.run([*command, "--yes"], {}) == 1
+    assert program.run([*command, "--yes"], LONG_TIMEOUTS) == 1
     assert "is the archive of cluster 7" in capsys.readouterr().err
     with Client(server.endpoint) as etcd:
         assert etcd.get("/wrong") is None
-    assert program.run([*command, "--other-cluster"], {}) == 0
+    assert program.run([*command, "--other-cluster"], LONG_TIMEOUTS) == 0
     with Client(server.endpoint) as etcd:
         revision = etcd.put("/right", "x")
     verify = ["archive", "verify", str(tmp_path), f"--endpoints={server.endpoint}"]
@@ -91,7 +92,7 @@ def test_an_archive_of_another_cluster_is_refused(
         while source.revision < last:
             source.write((b"/wrong", b"x"))
         source.save()
-        assert program.run(verify, {}) == 1
+        assert program.run(verify, LONG_TIMEOUTS) == 1
         assert f"{message} revision {last}" in capsys.readouterr().err
 
 
@@ -110,10 +111,10 @@ def test_a_moment_that_the_archive_may_lack_is_refused_with_a_command_that_works
             node.client.put("/k", value)
             node.client.delete("/k")
         command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={node.endpoint}", "--prefix=/", "--yes"]
-        assert program.run([*command, moment], {}) == 1
+        assert program.run([*command, moment], LONG_TIMEOUTS) == 1
         refusal = capsys.readouterr().err
         assert ("Nothing was changed" in refusal, node.dump()) == (True, {})
-        assert program.run(shlex.split(refusal.splitlines()[-1])[1:], {}) == 0
+        assert program.run(shlex.split(refusal.splitlines()[-1])[1:], LONG_TIMEOUTS) == 0
         assert node.dump() == ({} if moment == "--at=now" else {"/k": "older"})
 
 
@@ -135,7 +136,7 @@ def test_a_writer_is_awaited_with_a_note_until_it_is_overdue(
         lock.keep(0, Progress(3, int((time.time() - age_s) * 1000)))
         monkeypatch.setattr(points, "time", SimpleNamespace(time=time.time, sleep=lambda _: source.save_changes()))
         command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={node.endpoint}", "--prefix=/", "--yes"]
-        assert program.run([*command, moment], {}) == code
+        assert program.run([*command, moment], LONG_TIMEOUTS) == code
         assert ("note: waiting for the writer" in capsys.readouterr().err) == (code == 0)
         assert node.dump() == ({} if code or moment == "--at=now" else {"/k": "newer"})
 
@@ -147,7 +148,7 @@ def test_a_value_that_a_schema_refuses_is_listed_and_the_others_are_written(tmp_
         source.write((b"/s/010-legacy", b"host:80"), *((b"/s/%03d" % number, b"80") for number in range(100)))
         source.save()
         command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={node.endpoint}", "--prefix=/s/"]
-        assert program.run([*command, "--revision=2", "--yes"], {}) == 1
+        assert program.run([*command, "--revision=2", "--yes"], LONG_TIMEOUTS) == 1
         printed = capsys.readouterr()
         assert "wrote 100 keys\nleft out /s/010-legacy: SchemaActor refuses" in printed.out
         assert ("1 keys were refused" in printed.err, len(node.dump("/s/"))) == (True, 100)

@@ -17,7 +17,7 @@ from tests.e2e import releases
 from tests.e2e.archive.recordings import WAIT_S, random_change, recording
 from tests.e2e.archive.restores import restore
 from tests.e2e.client import connect
-from tests.e2e.harness import actcd, running, wait_for
+from tests.e2e.harness import LONG_TIMEOUTS, actcd, running, wait_for
 from tests.e2e.recovery.snapshots import MAKERS, PROGRAMS, fill, state
 from tests.support.samples import sampled
 
@@ -77,8 +77,8 @@ def test_twenty_moments_of_the_newest_etcd(make_server, tmp_path, capsys):
     with Client(source.endpoint) as client:
         client.compact(max(hashes) - 5)
         assert client.put("after", "the compaction") > max(hashes)
-    assert program.run(["archive", "verify", str(folder), f"--endpoints={source.endpoint}"], {}) == 0
+    assert program.run(["archive", "verify", str(folder), f"--endpoints={source.endpoint}"], LONG_TIMEOUTS) == 0
     with running(restore(folder, (tmp_path / "last", newest))) as server, Client(server.endpoint) as client:
         client.compact(max(hashes) - 5)
-        assert program.run(["archive", "verify", str(folder), f"--endpoints={server.endpoint}"], {}) == 0
+        assert program.run(["archive", "verify", str(folder), f"--endpoints={server.endpoint}"], LONG_TIMEOUTS) == 0
         assert "the cluster and the archive are equal" in capsys.readouterr().out

@@ -13,7 +13,7 @@ from actcd.archive.writing.jobs import maintain
 from actcd.cli.client import program
 from tests.e2e.archive.commands import copy_of, reaches, run
 from tests.e2e.archive.recordings import WAIT_S, recording
-from tests.e2e.harness import actcd, running, wait_for
+from tests.e2e.harness import LONG_TIMEOUTS, actcd, running, wait_for
 
 pytestmark = pytest.mark.e2e
 
@@ -41,7 +41,9 @@ def test_the_base_of_a_store_that_is_compacted_at_its_last_revision_is_intact(ma
     server = make_server(actcd())
     with Client(server.endpoint) as client:
         revision = [client.put("color", number) for number in range(5)][-1]
-    assert program.run(["compaction", str(revision), "--physical", f"--endpoints={server.endpoint}"], {}) == 0
+    assert (
+        program.run(["compaction", str(revision), "--physical", f"--endpoints={server.endpoint}"], LONG_TIMEOUTS) == 0
+    )
     with recording(server, objects):
         reaches(objects, revision)
     assert run("verify", objects.url, f"--endpoints={server.endpoint}") == 0

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
 
 from actcd.cli.client import program
+from tests.e2e.harness import LONG_TIMEOUTS
 
 
 @contextmanager
@@ -31,6 +32,6 @@ def run_client(*arguments: str, stdin: str = "", **environ: str) -> subprocess.C
 
 def told(*arguments: str, stdin: str = "", **environ: str) -> str:
     """Run a command that must succeed, and return its output."""
-    done = run_client(*arguments, stdin=stdin, **environ)
+    done = run_client(*arguments, stdin=stdin, **(LONG_TIMEOUTS | environ))
     assert (done.returncode, done.stderr) == (0, ""), arguments
     return done.stdout

@@ -24,6 +24,7 @@ from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.commands.client_runs import run_client, told
 from tests.e2e.commands.etcdctl_scripts import ADMIN, AUTH, KEY_VALUE, LEASES, MEMBER, TXN, Session, Step
 from tests.e2e.harness import (
+    LONG_TIMEOUTS,
     ROOT,
     SHORT_TIMEOUTS,
     Server,
@@ -99,7 +100,7 @@ class OurSession(Session):
     def execute(self, words: Sequence[str], stdin: str, tool: str) -> subprocess.CompletedProcess[str]:
         if NOT_OURS.match(" ".join(words)):
             return super().execute(words, stdin, tool)
-        return run_client(f"--endpoints={self.server.endpoint}", *words, stdin=stdin)
+        return run_client(f"--endpoints={self.server.endpoint}", *words, stdin=stdin, **LONG_TIMEOUTS)
 
 
 class Sessions(NamedTuple):

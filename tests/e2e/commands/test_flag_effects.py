@@ -37,7 +37,7 @@ from tests.e2e.commands.background import Backgrounds
 from tests.e2e.commands.client_runs import run_client, standard_input
 from tests.e2e.commands.echo_server import echo_server
 from tests.e2e.commands.tool_runs import run_tool
-from tests.e2e.harness import ROOT, wait_for
+from tests.e2e.harness import LONG_TIMEOUTS, ROOT, wait_for
 from tests.e2e.seats import PATIENCE_S, Seats
 from tests.support.archives import Source, time_of
 from tests.support.pki import Authority
@@ -71,7 +71,7 @@ WITHOUT_ROW = {
 
 
 def output_of(line, endpoint):
-    environ = {"ETCDCTL_ENDPOINTS": endpoint, "ETCDCTL_DIAL_TIMEOUT": "60s", "ETCDCTL_COMMAND_TIMEOUT": "60s"}
+    environ = {"ETCDCTL_ENDPOINTS": endpoint, **LONG_TIMEOUTS}
     output = []
     for words in map(str.split, line.split(";")):
         with standard_input(b""), interruptible():  # which restores the signal handlers that commands replace

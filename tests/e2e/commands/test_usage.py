@@ -19,7 +19,7 @@ from actcd.cli.client.program import run
 from actcd.client import errors
 from actcd.proto import rpc_pb2 as pb
 from actcd.storage.bbolt.reader import BoltFile
-from tests.e2e.harness import CONFIG_FILE_NAME, real_etcd, wait_for
+from tests.e2e.harness import CONFIG_FILE_NAME, LONG_TIMEOUTS, real_etcd, wait_for
 from tests.support.usage_model import counted, random_key, random_txn
 
 pytestmark = pytest.mark.e2e
@@ -34,7 +34,7 @@ def command(capsys):
     """Return a function that runs a command at a server, and returns its output, or its error."""
 
     def run_at(server, *arguments, code=0):
-        assert run([*arguments, f"--endpoints={server.endpoint}", "--command-timeout=60s"], {}) == code
+        assert run([*arguments, f"--endpoints={server.endpoint}"], LONG_TIMEOUTS) == code
         return capsys.readouterr()[bool(code)]
 
     return run_at

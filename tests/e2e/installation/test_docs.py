@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from tests.e2e.harness import ROOT, Server, actcd, etcd_tool, running, wait_for
+from tests.e2e.harness import LONG_TIMEOUTS, ROOT, Server, actcd, etcd_tool, running, wait_for
 from tests.e2e.installation.code_blocks import blocks
 
 if TYPE_CHECKING:
@@ -116,7 +116,9 @@ def test_the_tutorial_of_extensions_works(tmp_path: Path, monkeypatch: pytest.Mo
         ]
         commands = "\n".join(script).replace("--endpoints 127.0.0.1:2379", f"--endpoints {server.endpoint}")
         commands = re.sub(r"127\.0\.0\.1:2379\b", server.endpoint, commands)
-        printed = subprocess.check_output(["sh", "-c", commands], text=True, timeout=200.0)
+        printed = subprocess.check_output(
+            ["sh", "-c", commands], env=os.environ | LONG_TIMEOUTS, text=True, timeout=200.0
+        )
         assert printed.splitlines()[4:] == session[1::2]
         wait_for(lambda: "a counter has changed" in server.log_path.read_text(), 20.0, "the change is announced")
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.harness import reserve_port, wait_for
+from tests.e2e.harness import LONG_TIMEOUTS, reserve_port, wait_for
 from tests.e2e.installation.code_blocks import blocks
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
@@ -28,6 +28,7 @@ OBSERVERS = ("actcd cluster status", "actcd archive history", "ETCDCTL_ENDPOINTS
 class Shell:
     def __init__(self, folder):
         environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCD")}
+        environment |= LONG_TIMEOUTS
         environment["PATH"] = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
         self.process = subprocess.Popen(["bash"], cwd=folder, env=environment, start_new_session=True, **pipes)
