@@ -88,6 +88,8 @@ class Job(NodeActor[object]):
         self._number = 0
         self._retry_s = 0.0
         """The last pause after a failure; 0 if the last step has succeeded."""
+        self._failed_s = 0.0
+        """When the present failures began."""
 
     @abstractmethod
     def step(self) -> float | None:
@@ -133,12 +135,14 @@ class Job(NodeActor[object]):
             try:
                 pause_s = self.step()
             except (ArchiveError, EtcdError, OSError) as error:
+                if not self._retry_s:
+                    self._failed_s = self.world.now_s()
                 pause_s = self._retry_s = self.retry_pause_s(error)
                 self.tell(Failed(self.name, error, self.delays_backup(error)))
             else:
                 if self._retry_s and self.has_recovered():
                     self._retry_s = 0.0
-                    self.tell(Recovered(self.name))
+                    self.tell(Recovered(self.name, self.world.now_s() - self._failed_s))
             if pause_s is not None:
                 self.wake(pause_s)
 

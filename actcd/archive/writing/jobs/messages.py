@@ -55,6 +55,7 @@ class Recovered(NamedTuple):
     """An attempt has succeeded after a failed one."""
 
     job: str
+    failed_for_s: float
 
 
 # -- LockActor ---------------------------------------------------------------------------------------------------------

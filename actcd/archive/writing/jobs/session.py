@@ -72,8 +72,6 @@ class Session:
         self._received_ms = self._users_ms = now.monotonic_ms
         self._is_check_outdated = False
         """Whether a base was written since the last check was ordered, whose listing may therefore lack it."""
-        self._hurried_base: m.MakeBase | None = None
-        """The last base whose pause was ended early. That happens once, because short outages may recur without end."""
         self._base_ms = max((each.time_ms for each in timeline.bases), default=now.wall_ms)
         self._auth = tip.auth
         self._fault_ms: int | None = None
@@ -131,9 +129,7 @@ class Session:
     def retry_uploads(self) -> None:
         """End the pauses after failed uploads, because an outage of the archive has ended."""
         self._upload.tell(m.Retry())
-        if self._ordered_base is not self._hurried_base:
-            self._hurried_base = self._ordered_base
-            self._bases.tell(m.Retry())
+        self._bases.tell(m.Retry())
 
     def end(self) -> None:
         """Stop all jobs but the upload, which gets the remaining changes."""

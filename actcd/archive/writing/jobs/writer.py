@@ -28,6 +28,9 @@ if TYPE_CHECKING:
 
 STOP_S: Final = 10.0
 """Time for the last changes when the recording is stopped."""
+_OUTAGE_S_MIN: Final = 5.0
+"""The end of an outage of this length ends the pauses of uploads. Shorter ones cause only short pauses, and may recur
+without end."""
 _STANDBY_REPORT_MS: Final = 15_000
 """A writer that stands by reports at least this often. Otherwise its lag grows."""
 
@@ -96,7 +99,7 @@ class WriterActor(NodeActor[object]):
                 self._lag_from_ms = min(self._lag_from_ms, self._world.clocks().monotonic_ms)
             case m.Recovered():
                 self._errors.clear(message.job)
-                if self._session is not None:
+                if self._session is not None and message.failed_for_s >= _OUTAGE_S_MIN:
                     self._session.retry_uploads()
             case m.Stop(is_overdue=False):
                 self._stop()
