@@ -42,9 +42,10 @@ class Source:
     def revision(self):
         return self.store.revision
 
-    def begin(self, time_ms, *, is_restored):
-        """Store the origin. All earlier timelines have ended by then."""
-        origin = Origin(time_ms, Position(4, 1), dict.fromkeys(range(1, self.timeline), time_ms), 1, is_restored)
+    def begin(self, time_ms, *, is_restored, ended_ms=0):
+        """Store the origin. All earlier timelines have ended by then, or at *ended_ms*."""
+        ends = dict.fromkeys(range(1, self.timeline), ended_ms or time_ms)
+        origin = Origin(time_ms, Position(4, 1), ends, 1, is_restored)
         self.objects.put(origin_path(self.timeline), origin.encode())
         return self
 

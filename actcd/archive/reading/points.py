@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.archive.errors import ColdObject, DamagedSegment, Unreadable
 from actcd.archive.format.catalog import NotCovered
 from actcd.archive.moments import show_moment
+from actcd.archive.timelines.upkeep import HOUR_MS
 from actcd.archive.timelines.writer_lock import Claim
 
 if TYPE_CHECKING:
@@ -93,6 +94,11 @@ def point_at_time(listing: Listing, time_ms: int) -> Point:
     for later in lines:
         if later.number > line.number and later.origin is None:
             raise listing.choice_needed(f"the origin of timeline {later.number} is unknown: it may have begun by then")
+    for other in begun:
+        if other.began_ms > line.began_ms + HOUR_MS and time_ms <= other.complete_ms:
+            raise listing.choice_needed(
+                f"timeline {line.number} has earlier times than timeline {other.number}, so a writer's clock was wrong"
+            )
     if time_ms > line.complete_ms:  # the end of the timeline may be lost
         line, claimed = _with_claimed(listing, line)
         if time_ms > line.complete_ms:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from actcd.archive.format.catalog import NotCovered
 from actcd.archive.moments import show_moment
-from actcd.archive.timelines.claims import read_added_claim
+from actcd.archive.timelines.claims import Claims
 from actcd.archive.timelines.origin import Origin, read_origin
 from actcd.archive.timelines.writer_lock import Claim, read_claim
 from actcd.core.sizes import human_size
@@ -45,10 +45,8 @@ class Line:
     @cached_property
     def is_held(self) -> bool:
         """Whether a writer has taken its lock, and may not have released it."""
-        if self.claim is None or not self.claim.is_released:
-            return self.claim is not None
-        added = read_added_claim(self._objects, self.number)  # the release may be the last version of that object
-        return added is not None and added.renewals > self.claim.renewals and not added.is_released
+        newest = Claims(self._objects, self.number).read()
+        return newest is not None and not newest.is_released
 
     @property
     def began_ms(self) -> int:

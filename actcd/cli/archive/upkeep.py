@@ -58,7 +58,7 @@ def _prune(given: Invocation) -> None:
         lines = lines_of(archive.objects, archive.catalog)
         plan = plan_pruning(archive.objects, lines, now_ms, policy, given[TIMELINE])
         for reason in (*plan.faults, *plan.cold):
-            sys.stderr.write(f"warning: {reason}; the segments before it are kept\n")
+            sys.stderr.write(f"warning: {reason}; nothing is removed in favour of that base\n")
         if plan.now_ms < now_ms:
             print_note(
                 f"ages count from {show_moment(plan.now_ms)}, because nothing was archived for days, or the date is "

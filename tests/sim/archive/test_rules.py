@@ -6,9 +6,11 @@ import pytest
 
 from actcd.archive.errors import ColdObject
 from actcd.archive.format.catalog import BASE, CHANGES, IDENTITY, parse
-from actcd.archive.timelines.writer_lock import STALE_S
+from actcd.archive.reading.archive import Archive
+from actcd.archive.timelines.writer_lock import RENEW_S_MAX, STALE_S
 from actcd.archive.writing.jobs import job
 from tests.sim.archive import costs
+from tests.sim.archive.bucket import Access
 from tests.sim.archive.costs import assert_is_archived, costs_of, quiet_world
 from tests.sim.archive.rules import SimulationWithRules
 from tests.sim.archive.simulation import BASE_EVERY_S
@@ -139,6 +141,26 @@ def test_short_outages_do_not_end_the_pauses_of_a_refused_base(world):
         world.bucket.busy_until_s = world.now_s + 1.5
         world.scheduler.run(5)
     assert 0 < len(attempts) <= 6
+
+
+def test_a_base_follows_at_once_after_each_long_outage(world):
+    attempts = refuse_uploads(world, lambda path: BASE in path)
+    world.scheduler.run(2 * BASE_EVERY_S)
+    for _ in range(3):
+        world.bucket.busy_until_s = world.now_s + 20
+        world.scheduler.run(19)
+        attempts.clear()
+        world.scheduler.run(3)
+        assert attempts
+
+
+def test_a_clean_stop_at_the_limit_of_versions_releases_the_timeline(world):
+    world.bucket.versions_max = world.bucket.versions["0001/writer.json"]
+    world.scheduler.run(2 * RENEW_S_MAX)
+    assert Archive(Access(world.bucket)).listing.line(1).is_held
+    world.writers.pop().stop()
+    world.scheduler.run(5)
+    assert not Archive(Access(world.bucket)).listing.line(1).is_held
 
 
 def test_the_first_takeover_at_the_limit_of_versions_is_no_slower(world):

@@ -392,7 +392,7 @@ def test_a_base_of_another_store_replaces_no_segments_although_a_following_one_i
     cut_off(source, source.save(4))
     run("prune", tmp_path / "archive", "--yes")
     run("restore", tmp_path / "archive", f"--snapshot-file={tmp_path / 'new'}")
-    assert f"does not continue {base.path}; the segments before it are kept" in capsys.readouterr().err
+    assert f"does not continue {base.path}; nothing is removed in favour of that base" in capsys.readouterr().err
 
 
 def test_a_base_replaces_segments_if_all_following_ones_are_damaged(source, tmp_path, capsys):

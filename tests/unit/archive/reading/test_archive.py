@@ -132,6 +132,22 @@ def test_a_restored_cluster_has_a_timeline_of_its_own(tmp_path):
         Archive(str(tmp_path), timeline=3)
 
 
+def test_a_timeline_with_a_date_far_behind_does_not_hide_the_moments_of_an_earlier_one(tmp_path):
+    first, second = Source(Folder(tmp_path)), Source(Folder(tmp_path), timeline=2)
+    first.write((b"a", b"first"))
+    first.save()
+    first.write((b"a", b"later"))
+    first.save_changes()
+    second.write((b"a", b"wrong date"))
+    wrong_ms = time_of(0) - 366 * 86_400_000
+    second.begin(wrong_ms, is_restored=True, ended_ms=time_of(10)).save(time_ms=wrong_ms)
+    moment = datetime.fromtimestamp(time_of(2) / 1000, UTC)
+    with pytest.raises(NotCovered, match="a writer's clock was wrong"):
+        Archive(str(tmp_path)).get("a", at=moment)
+    assert Archive(str(tmp_path), timeline=1).get("a", at=moment).text == "first"
+    assert Archive(str(tmp_path)).get("a").text == "wrong date"
+
+
 def test_a_key_is_read_from_few_segments(tmp_path):
     """The state at a revision needs neither later segments nor earlier ones than its base."""
     recorded(tmp_path)
