@@ -23,8 +23,10 @@ _LEVEL_OF_METHOD: Final = {**logging.getLevelNamesMapping(), "EXCEPTION": loggin
 _NOT_FIELDS: Final = frozenset(("_record", "message", "asctime"))
 """ExtraAdder's input, and the attributes that the formatter of another handler leaves in a record."""
 _DEFAULT_PROCESSORS: Final = tuple(structlog.get_config()["processors"])
-_DEFAULT_OUTPUT: Final = structlog.PrintLogger()
-"""The output of structlog's loggers, unless their user has chosen another."""
+
+
+class _DefaultOutput(structlog.PrintLogger):
+    """The output of structlog's loggers, unless their user has chosen another."""
 
 
 def route_libraries(log: BoundLogger) -> None:
@@ -34,7 +36,7 @@ def route_libraries(log: BoundLogger) -> None:
     root.setLevel(log.level)
     structlog.configure(
         processors=[structlog.contextvars.merge_contextvars, partial(_route_structlog, log), *_DEFAULT_PROCESSORS],
-        logger_factory=lambda *_names: _DEFAULT_OUTPUT,
+        logger_factory=lambda *_names: _DefaultOutput(),
     )
     logging.captureWarnings(capture=True)
     threading.excepthook = partial(_log_crash_of_thread, log)
@@ -50,7 +52,7 @@ def set_level_of_libraries(level: int) -> None:
 
 def _route_structlog(log: BoundLogger, output: object, method: str, call: EventDict) -> EventDict:
     """Forward a call of structlog's default logger. A logger with an output of its own keeps it."""
-    if output is not _DEFAULT_OUTPUT:
+    if not isinstance(output, _DefaultOutput):
         return call
     level = _LEVEL_OF_METHOD.get(method.upper(), logging.INFO)
     _write(log.bind(logger="structlog"), level, call.pop("event", ""), call)

@@ -317,6 +317,15 @@ def test_a_structlog_logger_with_an_output_of_its_own_keeps_it() -> None:
     assert lines_of(stream) == []
 
 
+def test_a_process_without_standard_output_has_a_log() -> None:
+    program = (
+        "from actcd.config.schema import Logging; from actcd.daemon.logging import libraries, logger; "
+        "log = logger.make_logger(Logging()); libraries.route_libraries(log); log.info('started')"
+    )
+    done = subprocess.run(["sh", "-c", '"$0" -c "$1" >&-', sys.executable, program], capture_output=True, check=True)
+    assert json.loads(done.stderr)["msg"] == "started"
+
+
 def test_credentials_among_the_headers_of_a_request_are_redacted() -> None:
     stream = io.BytesIO()
     logger_on(stream).info("asked", headers={"authorization": "a.1", "cookie": "b", "host": "c"})
