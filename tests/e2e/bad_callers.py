@@ -106,7 +106,7 @@ UNREADABLE: Final = ("grpc: error unmarshalling request:", "grpc: failed to unma
 
 def comparable(said: Said) -> Said:
     """The part of *said* that must be equal: not ids, content, or the wording of the protobuf library."""
-    text = re.sub(r"\b[0-9a-f]{14,16}\b", "<id>", said.text)
+    text = re.sub(r"\b[0-9a-f]{11,16}\b", "<id>", said.text)
     return Said(said.code, next((beginning for beginning in UNREADABLE if text.startswith(beginning)), text))
 
 

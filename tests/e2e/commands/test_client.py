@@ -403,7 +403,7 @@ def test_members_are_added_and_removed_as_with_etcdctl(sessions: Sessions) -> No
         def run(line: str, session: Session = session) -> str:
             code, out, err = session.run(line, 0, sessions.etcdctl)
             assert (code, failure(err)) == (0, False), (line, err)
-            out = re.sub(r" +[0-9a-f]{14,16}\b", " ID", out).replace(" as learner", "")  # 3.5.1 does not print it
+            out = re.sub(r" +[0-9a-f]{11,16}\b", " ID", out).replace(" as learner", "")  # 3.5.1 does not print it
             return re.sub('(?<=CLUSTER=").*(?=")', lambda found: ",".join(sorted(found[0].split(","))), out)
 
         shown = run("member add new --peer-urls=http://127.0.0.1:1,http://127.0.0.1:2 --learner")

@@ -55,7 +55,7 @@ def comparable_page(status: int, body: str) -> tuple[int, str]:
     """The part of a response that must be equal. The content of successful ones is compared by other tests."""
     if status == 200:
         return status, ""
-    return status, re.sub(r"\b[0-9a-f]{14,16}\b", "<id>", body).strip()
+    return status, re.sub(r"\b[0-9a-f]{11,16}\b", "<id>", body).strip()
 
 
 def pages_agree(page: Page, theirs: tuple[int, str], ours: tuple[int, str]) -> bool:
