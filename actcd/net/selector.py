@@ -28,7 +28,16 @@ def new_selector() -> selectors.BaseSelector:
 if sys.platform == "linux" and hasattr(select, "epoll"):
 
     class _PacingSelector(selectors.EpollSelector):
-        """Reports at most ENDS_A_TURN sockets that the other side has closed, and mutes the rest for a while."""
+        """Reports at most ENDS_A_TURN sockets that the other side has closed, and mutes the rest for a while.
+
+        epoll reports a closed socket in every call, until the socket is unregistered.  Each socket has a mask of the
+        wanted events, but the kernel always adds hang-ups and errors to it.  So an empty mask does not silence a
+        connection that was reset.  The flag EPOLLONESHOT does: after one more report, the kernel disables the socket
+        until its mask is set again.
+
+        A muted socket therefore has only that flag as its mask, and its last report is dropped.  It stays registered,
+        so asyncio notices nothing.
+        """
 
         _selector: select.epoll
 
@@ -45,24 +54,36 @@ if sys.platform == "linux" and hasattr(select, "epoll"):
                 ready = super().select(timeout)
             if len(ready) <= ENDS_A_TURN:
                 return ready
-            ends = select.poll()
-            for key, _ in ready:
-                ends.register(key.fd, select.POLLRDHUP)
-            for number, _ in ends.poll(0)[ENDS_A_TURN:]:
+            for number in _ended(ready)[ENDS_A_TURN:]:
                 self._muted[number] = self.get_key(number)
-                self._set_mask(number, select.EPOLLONESHOT)  # an empty mask would go on reporting a reset
+                self._set_mask(number, select.EPOLLONESHOT)
             return self._unmuted(ready) if self._muted else ready
 
         def _unmute(self) -> None:
             for _ in range(min(len(self._muted), ENDS_A_TURN)):
-                number = self._muted.popitem(last=False)[0]
+                number, _old_key = self._muted.popitem(last=False)
                 if (key := self.get_map().get(number)) is not None:
-                    reads, writes = key.events & selectors.EVENT_READ, key.events & selectors.EVENT_WRITE
-                    self._set_mask(number, (reads and select.EPOLLIN) | (writes and select.EPOLLOUT))
+                    self._set_mask(number, _mask_of(key))
 
         def _set_mask(self, number: int, mask: int) -> None:
             with suppress(OSError):  # asyncio unregisters the socket of a cancelled task only after its close
                 self._selector.modify(number, mask)
 
         def _unmuted(self, ready: Events) -> Events:
-            return [each for each in ready if self._muted.get(each[0].fd) is not each[0]]
+            return [(key, events) for key, events in ready if self._muted.get(key.fd) is not key]
+
+    def _ended(ready: Events) -> list[int]:
+        """Return the descriptors that the other side has closed.  A selector reports them like any readable socket."""
+        ends = select.poll()
+        for key, _ in ready:
+            ends.register(key.fd, select.POLLRDHUP)
+        return [number for number, _ in ends.poll(0)]
+
+    def _mask_of(key: selectors.SelectorKey) -> int:
+        """Return epoll's mask for the events that *key* is registered for."""
+        mask = 0
+        if key.events & selectors.EVENT_READ:
+            mask |= select.EPOLLIN
+        if key.events & selectors.EVENT_WRITE:
+            mask |= select.EPOLLOUT
+        return mask
