@@ -9,6 +9,12 @@ if TYPE_CHECKING:
 
 
 def file_in(folder: Path, relative: str) -> Path:
-    """Return `folder / relative`. That operator interns the name, and Python 3.12.0 to 3.12.6 would never free it."""
-    below, _, name = relative.rpartition("/")
-    return folder.joinpath(below, "_").with_name(name)
+    """Return `folder / relative`, without keeping the file's name in memory for ever.
+
+    pathlib interns each part of a path that it parses, and Python 3.12.0 to 3.12.6 never free an interned string.
+    Ubuntu 24.04 has 3.12.3. `with_name` parses nothing there, so a placeholder is parsed and then replaced.
+    Once these releases are unsupported, the operator can replace this function.
+    """
+    subfolder, _, name = relative.rpartition("/")
+    placeholder = folder.joinpath(subfolder, "placeholder")
+    return placeholder.with_name(name)
