@@ -23,10 +23,15 @@ if TYPE_CHECKING:
 PIECE_BYTES_MAX = 16 << 10
 """A step converts this much, or a single larger value.  With the smallest keys, that takes a few milliseconds."""
 
+_WIRE_TYPE_BITS: Final = 3
+"""A tag has the wire type in its lowest bits, and the field's number above them."""
+_WIRE_TYPE_MASK: Final = 0b111
+
 _VARINT: Final = 0
+_FIXED_64: Final = 1
 _DELIMITED: Final = 2
-_FIXED_BYTES: Final = {1: 8, 5: 4}
-"""The sizes of the other wire types."""
+_FIXED_32: Final = 5
+_FIXED_BYTES: Final = {_FIXED_64: 8, _FIXED_32: 4}
 
 
 def json_steps(kind: type[Message], message: bytes, before: bytes = b"", after: bytes = b"") -> Steps[bytes]:
@@ -48,36 +53,52 @@ def as_json(kind: type[Message], message: bytes) -> bytes:
 def _write(kind: Any, data: bytes, start: int, end: int, out: BytesIO) -> Steps[None]:
     """Write the message between two offsets of *data*."""
     by_number = yield from _split(data, start, end)
-    fields, comma = kind.DESCRIPTOR.fields_by_number, b""
+    fields = kind.DESCRIPTOR.fields_by_number
+    comma = b""
     out.write(b"{")
     for number in sorted(by_number):
         if number not in fields:
             continue
-        field, pieces = fields[number], by_number[number]
+        field = fields[number]
+        pieces = by_number[number]
         if field.is_repeated or (field.message_type is not None and len(pieces) == 1):
             out.write(b'%b"%b":' % (comma, field.name.encode()))
             yield from _write_items(kind, field, data, pieces, out)
             comma = b","
-        elif member := as_json(kind, b"".join([data[first:last] for first, last in pieces]))[1:-1]:
-            out.write(comma + member)
-            comma = b","
+        else:
+            encoded = b"".join([data[first:last] for first, last in pieces])
+            if member := _between(b"{", as_json(kind, encoded), b"}"):
+                out.write(comma + member)
+                comma = b","
     out.write(b"}")
 
 
 def _write_items(kind: Any, field: Any, data: bytes, pieces: list[tuple[int, int]], out: BytesIO) -> Steps[None]:
-    """Write the value of *field*, which is a list or a message."""
-    opening, closing = (b"[", b"]") if field.is_repeated else (b"", b"")
-    items = slice(len('{"":') + len(field.name) + len(opening), -len(b"}" + closing))
+    """Write the value of *field*, which is a list or a message.
+
+    A piece is itself a valid *kind* with only this field.  Its JSON is `{"name":[ITEMS]}`, or `{"name":MESSAGE}`.
+    """
+    opening = b"[" if field.is_repeated else b""
+    closing = b"]" if field.is_repeated else b""
+    before_items = b'{"%b":%b' % (field.name.encode(), opening)
+    after_items = closing + b"}"
+    separator = opening
     for start, end in pieces:
-        out.write(opening)
-        opening = b","
+        out.write(separator)
+        separator = b","
         if end - start > PIECE_BYTES_MAX and field.message_type is not None:
-            inner_start = read_varint(data, read_varint(data, start)[1])[1]  # behind the tag and the length
-            yield from _write(GetMessageClass(field.message_type), data, inner_start, end, out)
+            _tag, size_start = read_varint(data, start)
+            _size_bytes, value_start = read_varint(data, size_start)
+            yield from _write(GetMessageClass(field.message_type), data, value_start, end, out)
         else:
-            out.write(as_json(kind, data[start:end])[items])
+            out.write(_between(before_items, as_json(kind, data[start:end]), after_items))
         yield
     out.write(closing)
+
+
+def _between(prefix: bytes, text: bytes, suffix: bytes) -> bytes:
+    """Return *text* without the *prefix* and *suffix* that it is known to have.  A large text is copied only once."""
+    return text[len(prefix) : len(text) - len(suffix)]
 
 
 def _split(data: bytes, at: int, end: int) -> Steps[dict[int, list[tuple[int, int]]]]:
@@ -87,10 +108,13 @@ def _split(data: bytes, at: int, end: int) -> Steps[dict[int, list[tuple[int, in
     while at < end:
         start = at
         tag, at = read_varint(data, at)
-        at = _value_end(data, at, tag & 7)
-        pieces = by_number.setdefault(tag >> 3, [])
-        if pieces and pieces[-1][1] == start and at - pieces[-1][0] <= PIECE_BYTES_MAX:
-            start = pieces.pop()[0]
+        at = _value_end(data, at, tag & _WIRE_TYPE_MASK)
+        pieces = by_number.setdefault(tag >> _WIRE_TYPE_BITS, [])
+        if pieces:
+            previous_start, previous_end = pieces[-1]
+            if previous_end == start and at - previous_start <= PIECE_BYTES_MAX:
+                pieces.pop()
+                start = previous_start
         pieces.append((start, at))
         count += 1
         if not count % steps.ROWS_PER_STEP:
@@ -102,4 +126,7 @@ def _value_end(data: bytes, at: int, wire_type: int) -> int:
     if wire_type == _DELIMITED:
         size_bytes, at = read_varint(data, at)
         return at + size_bytes
-    return read_varint(data, at)[1] if wire_type == _VARINT else at + _FIXED_BYTES[wire_type]
+    if wire_type == _VARINT:
+        _value, end = read_varint(data, at)
+        return end
+    return at + _FIXED_BYTES[wire_type]
