@@ -3,9 +3,20 @@
 from __future__ import annotations
 
 import ssl
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from actcd.net.tls.internals import StandardContext
+
+if TYPE_CHECKING:
+
+    class _SessionSocket(ssl.SSLSocket):
+        """A socket that was given the attributes of a TlsSession.
+
+        It is no subclass at run time, because gevent and eventlet replace ssl.SSLSocket.
+        """
+
+        rejection: str
+        server_name: str
 
 
 class TlsSession(ssl.SSLObject):
@@ -56,29 +67,35 @@ class SessionContext(StandardContext):
     def wrap_socket(self, sock: Any, *, server_hostname: str | None = None) -> ssl.SSLSocket:  # type: ignore[override]
         """Return the client's end of the connected *sock*, after the handshake.  Raises OSError."""
         name = _ascii(server_hostname)
-        made = super().wrap_socket(sock, do_handshake_on_connect=False, server_hostname=name.rstrip(".") or None)
-        vars(made).update(server_name=name, rejection="")
+        wrapped = super().wrap_socket(sock, do_handshake_on_connect=False, server_hostname=name.rstrip(".") or None)
+        made = cast("_SessionSocket", wrapped)
+        made.server_name = name
+        made.rejection = ""
         try:
             made.do_handshake()
         except OSError as error:
             made.close()
-            if rejection := vars(made)["rejection"]:
-                raise _error(rejection) from error
+            if made.rejection:
+                raise _error(made.rejection) from error
             raise
-        if rejection := vars(made)["rejection"]:  # it became valid before OpenSSL looked at the clock
+        if made.rejection:  # the certificate became valid before OpenSSL looked at the clock
             made.close()
-            raise _error(rejection)
+            raise _error(made.rejection)
         return made
 
 
 def _ascii(name: str | bytes | None) -> str:
-    return (name.encode("idna") if isinstance(name, str) else name or b"").decode("ascii")
+    if isinstance(name, str):
+        name = name.encode("idna")
+    return name.decode("ascii") if name else ""
 
 
 def _error(reason: str) -> ssl.SSLCertVerificationError:
-    error = ssl.SSLCertVerificationError(1, reason)
+    error = ssl.SSLCertVerificationError(ssl.SSL_ERROR_SSL.value, reason)
     # OpenSSL's errors have these attributes.
-    error.library, error.reason, error.verify_message = "SSL", "CERTIFICATE_VERIFY_FAILED", reason
+    error.library = "SSL"
+    error.reason = "CERTIFICATE_VERIFY_FAILED"
+    error.verify_message = reason
     return error
 
 
