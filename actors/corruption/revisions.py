@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.corruption.initial import RETRY_S_MAX, RETRY_S_MIN
 from actcd.actors.messages.state_questions import CurrentRevision
@@ -38,6 +38,15 @@ class _Peer:
     """Time of the next attempt; None while one is under way."""
     retry_s: float = RETRY_S_MIN
     differs: bool = False
+
+
+class _Attempt(NamedTuple):
+    """One comparison with a peer."""
+
+    member: MemberId
+    timeout_s: float
+    is_repeat: bool
+    """Whether it has to confirm a difference that the attempt just before it has found."""
 
 
 class RevisionCheck:
@@ -114,33 +123,39 @@ class RevisionCheck:
         self._reads.add(partial(self._replies.query, CurrentRevision(), then), self._clock.monotonic_s())
 
     def _compare(self, member: MemberId, *, is_repeat: bool = False) -> None:
+        """Begin three consecutive reads of the revision: this member's, the peer's, and this member's again."""
         self._left[member].due_s = None
         timeout_s = LATER_TIMEOUT_S if self._agreed.done() else FIRST_TIMEOUT_S
+        attempt = _Attempt(member, timeout_s, is_repeat)
+        self._read_own(partial(self._on_first_read, attempt))
 
-        def with_before(before: int) -> None:
-            self._hashes.request_revision(self._cluster_id, member, partial(with_peer, before), timeout_s)
+    def _on_first_read(self, attempt: _Attempt, before: int) -> None:
+        then = partial(self._on_peer_read, attempt, before)
+        self._hashes.request_revision(self._cluster_id, attempt.member, then, attempt.timeout_s)
 
-        def with_peer(before: int, revision: int, is_linearizable: bool) -> None:
-            if revision:
-                self._read_own(lambda after: judge(RevisionReads(before, revision, after, is_linearizable)))
-            else:
-                self._retry_later(member)
+    def _on_peer_read(self, attempt: _Attempt, before: int, peer: int, is_linearizable: bool) -> None:
+        if peer:
+            self._read_own(partial(self._on_last_read, attempt, before, peer, is_linearizable))
+        else:  # the peer has not reported its revision
+            self._retry_later(attempt.member)
 
-        def judge(reads: RevisionReads) -> None:
-            self._revisions |= {self._local: reads.after, member: reads.peer}
-            if not reads.differ:
-                del self._left[member]
-                if reads.needs_hashes:
-                    self._compare_hashes(member)
-                self._conclude()
-            elif is_repeat:
-                self._left[member].differs = self._is_report_due = True
-                self._findings.raise_alarm(WHOLE_CLUSTER)
-                self._retry_later(member)
-            else:  # the peer's read takes two requests, and a crash between them lowers its revision for a while
-                self._compare(member, is_repeat=True)
-
-        self._read_own(with_before)
+    def _on_last_read(self, attempt: _Attempt, before: int, peer: int, is_linearizable: bool, after: int) -> None:
+        member = attempt.member
+        reads = RevisionReads(before, peer, after, is_linearizable)
+        self._revisions[self._local] = after
+        self._revisions[member] = peer
+        if not reads.differ:
+            del self._left[member]
+            if reads.needs_hashes:
+                self._compare_hashes(member)
+            self._conclude()
+        elif attempt.is_repeat:
+            self._left[member].differs = True
+            self._is_report_due = True
+            self._findings.raise_alarm(WHOLE_CLUSTER)
+            self._retry_later(member)
+        else:  # the peer's read takes two requests, and a crash between them lowers its revision for a while
+            self._compare(member, is_repeat=True)
 
     def _retry_later(self, member: MemberId) -> None:
         peer = self._left[member]
