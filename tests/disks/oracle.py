@@ -16,37 +16,67 @@ import shutil
 import signal
 from base64 import b64decode, b64encode
 from copy import deepcopy
-from itertools import chain
+from typing import NamedTuple
 
 from tests.disks.lab import ROOT_USER, until
 
 LEASE = "7"
+LEASE_TTL_S = 86_400
+
+SCATTERED_STRIDE = 7
+SCATTERED_PERIOD = 900
+ORDERED_STRIDE = 2
+ORDERED_PERIOD = 300
 
 
 def encoded(text):
     return b64encode(text.encode()).decode()
 
 
+def decoded(text):
+    return b64decode(text).decode(errors="replace")
+
+
 ALL_KEYS = {"key": encoded("k"), "range_end": encoded("l")}
 
 
+class Change(NamedTuple):
+    revision: int
+    key: str
+    value: str
+    """Empty for a deletion."""
+
+
 def _change(kv):
-    return int(kv["mod_revision"]), *(b64decode(kv.get(name, "")).decode(errors="replace") for name in ("key", "value"))
+    return Change(int(kv["mod_revision"]), decoded(kv.get("key", "")), decoded(kv.get("value", "")))
+
+
+def _key_of(change_number):
+    """Changes alternate between two sets of keys. Each set repeats after its period, so earlier keys are replaced."""
+    if change_number % 2 == 1:
+        key_number = (change_number * SCATTERED_STRIDE) % SCATTERED_PERIOD  # always odd
+    else:
+        key_number = (change_number % ORDERED_PERIOD) * ORDERED_STRIDE  # always even
+    return f"k{key_number}"
 
 
 class History:
-    """The acknowledged changes, as revision, key and value. A deletion has an empty value."""
+    """The expected content of a store."""
 
     def __init__(self):
-        self.changes, self.unsure, self.has_users = [], set(), False
+        self.changes = []
+        """The acknowledged changes, oldest first."""
+        self.unsure = set()
+        """Pairs of key and value that were sent, but not acknowledged. The store may have them or not."""
+        self.has_users = False
 
     @property
     def revision(self):
-        return self.changes[-1][0]
+        return self.changes[-1].revision
 
     def add_users(self, member):
         for method, request in (
-            ("lease/grant", {"ID": LEASE, "TTL": 86_400}),
+            ("lease/grant", {"ID": LEASE, "TTL": LEASE_TTL_S}),
             ("auth/user/add", {**ROOT_USER, "name": "dismissed"}),
             ("auth/user/add", ROOT_USER),
             ("auth/user/grant", {"user": "root", "role": "root"}),
@@ -60,50 +90,69 @@ class History:
         """Make *count* transactions, which also replace earlier keys. Raises Failed."""
         for _ in range(count):
             first = len(self.changes)
-            pairs = [
-                (f"k{n * 7 % 900 if n % 2 else n % 300 * 2}", f"{n}".ljust(size, "v"))
-                for n in range(first, first + keys_count)
-            ]
+            pairs = []
+            for number in range(first, first + keys_count):
+                value = str(number).ljust(size, "v")
+                pairs.append((_key_of(number), value))
             puts = [{"request_put": {"key": encoded(key), "value": encoded(value)}} for key, value in pairs]
             self.unsure |= set(pairs)
             revision = int(member.call("kv/txn", success=puts)["header"]["revision"])
             self.unsure -= set(pairs)
-            self.changes += [(revision, *pair) for pair in pairs]
+            self.changes += [Change(revision, key, value) for key, value in pairs]
         return True
 
     def delete(self, member):
-        key = self.changes[-1][1]
-        self.changes.append((int(member.call("kv/deleterange", key=encoded(key))["header"]["revision"]), key, ""))
+        key = self.changes[-1].key
+        revision = int(member.call("kv/deleterange", key=encoded(key))["header"]["revision"])
+        self.changes.append(Change(revision, key, value=""))
 
     def up_to(self, revision):
         earlier = deepcopy(self)
-        earlier.changes = [each for each in self.changes if each[0] <= revision]
+        earlier.changes = [change for change in self.changes if change.revision <= revision]
         return earlier
 
     def check(self, member, revision=0):
-        """Compare keys, users and leases. Raises Failed."""
-        listed = map(_change, member.call("kv/range", **ALL_KEYS, revision=revision).get("kvs", ()))
-        found = {each[1]: each for each in listed}
-        last = {each[1]: each for each in self.changes if not revision or each[0] <= revision}
-        wanted = {key: each for key, each in last.items() if each[2]}
-        wrong = [
-            it
-            for it in {*found, *wanted}
-            if found.get(it) != wanted.get(it) and found.get(it, ())[1:] not in self.unsure
-        ]
-        assert not wrong, f"WRONG: {member.name} has {len(found)} of {len(wanted)} keys, and {len(wrong)} differ"
+        """Compare keys, users and leases. The *revision* 0 is the latest. Raises Failed."""
+        self._check_keys(member, revision)
         if self.has_users:
-            fields = {"auth/status": "enabled", "auth/user/list": "users", "lease/leases": "leases"}
-            rest = [member.call(method).get(field) for method, field in fields.items()]
-            assert rest == [True, ["root"], [{"ID": LEASE}]], f"WRONG: auth, users and leases are {rest}"
+            is_enabled = member.call("auth/status").get("enabled")
+            users = member.call("auth/user/list").get("users")
+            leases = member.call("lease/leases").get("leases")
+            found = [is_enabled, users, leases]
+            assert found == [True, ["root"], [{"ID": LEASE}]], f"WRONG: auth, users and leases are {found}"
         return True
+
+    def _check_keys(self, member, revision):
+        found = {}
+        for kv in member.call("kv/range", **ALL_KEYS, revision=revision).get("kvs", ()):
+            change = _change(kv)
+            found[change.key] = change
+        wanted = self._keys_at(revision)
+        wrong = []
+        for key in found.keys() | wanted.keys():
+            if key not in found:
+                wrong.append(key)
+                continue
+            is_acknowledged = found[key] == wanted.get(key)
+            is_unsure = (key, found[key].value) in self.unsure
+            if not is_acknowledged and not is_unsure:
+                wrong.append(key)
+        assert not wrong, f"WRONG: {member.name} has {len(found)} of {len(wanted)} keys, and {len(wrong)} differ"
+
+    def _keys_at(self, revision):
+        """Return the last change of each key that exists at *revision*."""
+        last = {}
+        for change in self.changes:
+            if revision == 0 or change.revision <= revision:
+                last[change.key] = change
+        return {key: change for key, change in last.items() if change.value}
 
     def check_watch(self, member, start):
         found = []
         for message in member.stream("watch", create_request={**ALL_KEYS, "start_revision": start}):
             found += [_change(event["kv"]) for event in message.get("result", {}).get("events", ())]
-            if found and found[-1][0] >= self.revision:
-                wanted = [each for each in self.changes if each[0] >= start]
+            if found and found[-1].revision >= self.revision:
+                wanted = [change for change in self.changes if change.revision >= start]
                 assert found == wanted, f"WRONG: a watch got {len(found)} of {len(wanted)} events"
                 return
 
@@ -112,7 +161,9 @@ class Scenario:
     """prepare() runs once. attempt() then runs for each point, on the files that prepare() has left."""
 
     def __init__(self, lab):
-        self.lab, self.history, self._judge = lab, History(), lab.member("judge")
+        self.lab = lab
+        self.history = History()
+        self._judge = lab.member("judge")
         self._good_snapshots = set()
         self.prepare()
         lab.keep()
@@ -120,21 +171,22 @@ class Scenario:
 
     def run(self, point):
         self.lab.rewind()
-        self.point, self.history = point, deepcopy(self._prepared)
+        self.point = point
+        self.history = deepcopy(self._prepared)
         self.attempt()
 
     def fill(self, member, last_signal=signal.SIGTERM):
         """Leave a stopped member with files of every kind."""
         self.member = member
         self.history.add_users(member.up())
-        self.history.write(member, 6, 100)
-        self.history.write(member, 20)
+        self.history.write(member, count=6, keys_count=100)
+        self.history.write(member, count=20)
         member.stop()
-        self.history.write(member.up(), 6, 100)
+        self.history.write(member.up(), count=6, keys_count=100)
         self.history.delete(member)
-        self.history.write(member, 25)
+        self.history.write(member, count=25)
         until(lambda: "saved raft snapshot" in member.process.output)
-        self.history.write(member, 2)
+        self.history.write(member, count=2)
         member.stop(last_signal)
 
     def expect_clear_end(self, process):
@@ -158,7 +210,9 @@ class Scenario:
 
     def expect_snapshot(self, path, history=None):
         assert path.exists(), f"LOST: {path}"
-        if (known := (path.read_bytes(), (history or self.history).revision)) not in self._good_snapshots:
+        history = history or self.history
+        known = (path.read_bytes(), history.revision)
+        if known not in self._good_snapshots:
             self.expect_backup("snapshot", "restore", path, history=history)
             self._good_snapshots.add(known)
 
@@ -167,6 +221,8 @@ class Scenario:
         assert until(lambda: not self._litter()), f"LITTER: {self._litter()}"
 
     def _litter(self):
-        found = os.walk(self.lab.root)  # glob() fails if a running member moves a folder
-        paths = [f"{place}/{name}".removeprefix(str(self.lab.root)) for place, *it in found for name in chain(*it)]
+        paths = []
+        for place, folders, files in os.walk(self.lab.root):  # glob() fails if a running member moves a folder
+            below_root = place.removeprefix(str(self.lab.root))
+            paths += [f"{below_root}/{name}" for name in folders + files]
         return [path for path in paths if re.search(r"\.part$|/\.|^/tmp/|/recovering$", path)]
