@@ -44,8 +44,6 @@ from tests.support.pki import Authority
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
 
-BRACKETS = re.compile(r"\[([^]|]*)\|?([^]]*)]")
-
 WRITER = (
     "import tempfile; from actcd.archive.writing.jobs import maintain; from actcd.cli.__main__ import main; "
     "tempfile.tempdir = '/dev/null'; maintain.ROUND_S = 0.1; main()"
@@ -69,30 +67,39 @@ WITHOUT_ROW = {
 }
 """Flags with tests of their own, by their file."""
 
+SNAPSHOT_HASH_BYTES = 32
 
-def output_of(line, endpoint):
+
+def output_of(command, endpoint):
     environ = {"ETCDCTL_ENDPOINTS": endpoint, **LONG_TIMEOUTS}
-    output = []
-    for words in map(str.split, line.split(";")):
-        with standard_input(b""), interruptible():  # which restores the signal handlers that commands replace
-            done = run_client(*words, stdin="piped\n", **environ) if is_for_client(words) else run_tool(*words)
-        output += done.stdout.split() + done.stderr.split()
-    return " ".join(output)
+    words = command.split()
+    with standard_input(b""), interruptible():  # which restores the signal handlers that commands replace
+        done = run_client(*words, stdin="piped\n", **environ) if is_for_client(words) else run_tool(*words)
+    return " ".join(done.stdout.split() + done.stderr.split())
 
 
 def check(table, member, **names):
-    """Run each row without each of its flags, and then with all. Report all failures together."""
-    failures, numbers = [], itertools.count()
-    for row, pattern in table.items():
-        controls = [row[: each.start()] + each[2] + row[each.end() :] for each in BRACKETS.finditer(row)]
-        for line in (*controls, row):
-            names.update(member=member.endpoint, new=f"new{next(numbers)}")
-            command = BRACKETS.sub(r"\1", line).format(**names)
-            (folder := member.directory / names["new"]).mkdir()
-            with chdir(folder):
-                output = output_of(command, member.endpoint)
-            if bool(re.search(pattern.format(**names), output)) != (line == row):
-                failures.append(f"{command}\n  must {'' if line == row else 'not '}match {pattern}\n  {output}")
+    """Run the controls of each row, and then the row itself. Report all failures together."""
+    failures = []
+    numbers = itertools.count()
+
+    def run(templates, pattern, must_match):
+        names.update(member=member.endpoint, new=f"new{next(numbers)}")
+        commands = [template.format(**names) for template in templates]
+        folder = member.directory / names["new"]
+        folder.mkdir()
+        with chdir(folder):
+            outputs = [output_of(command, member.endpoint) for command in commands]
+        output = " ".join(each for each in outputs if each)
+        matches = re.search(pattern.format(**names), output) is not None
+        if matches != must_match:
+            demand = "must match" if must_match else "must not match"
+            failures.append(f"{'; '.join(commands)}\n  {demand} {pattern}\n  {output}")
+
+    for row in table:
+        for control in row.controls():
+            run(control, row.pattern, must_match=False)
+        run(row.commands, row.pattern, must_match=True)
     if failures:
         pytest.fail("\n".join(failures), pytrace=False)
 
@@ -117,10 +124,11 @@ def seats(tmp_path):
 
 @pytest.fixture
 def snapshots(member, tmp_path):
-    snapshot, no_hash = tmp_path / "snapshot", tmp_path / "no_hash"
+    snapshot = tmp_path / "snapshot"
+    no_hash = tmp_path / "no_hash"
     with Client(member.endpoint, timeout=60) as client:
         client.admin.snapshot(snapshot)
-    no_hash.write_bytes(snapshot.read_bytes()[:-32])
+    no_hash.write_bytes(snapshot.read_bytes()[:-SNAPSHOT_HASH_BYTES])
     return {"snapshot": snapshot, "no_hash": no_hash}
 
 
@@ -150,7 +158,8 @@ def test_flags_change_the_commands_on_files(member, snapshots, make_server, tmp_
 
 
 def write_timelines(objects):
-    first, second = Source(objects), Source(objects, timeline=2)
+    first = Source(objects)
+    second = Source(objects, timeline=2)
     first.write((b"k/a", b"first"))
     first.save()
     first.write((b"k/b", b"b"))
@@ -214,7 +223,8 @@ def test_a_restore_times_out_if_its_seat_dies_during_the_confirmation(seats, tmp
 
 
 def test_the_writer_of_an_archive_follows_its_flags(member, tmp_path, monkeypatch):
-    objects, recipient = Folder(tmp_path / "archive"), pyrage.x25519.Identity.generate().to_public()
+    objects = Folder(tmp_path / "archive")
+    recipient = pyrage.x25519.Identity.generate().to_public()
     with connect(member.endpoint) as stubs:
         write_aged(Source(objects, cluster_id=stubs.maintenance.Status(rpc.StatusRequest()).header.cluster_id))
     common = f"--to={objects.url} --endpoints={member.endpoint} --work-dir={tmp_path} --encrypt-to={recipient}"
@@ -256,18 +266,28 @@ def flags_of(command, path=""):
         if each.name not in {"gateway", "grpc-proxy"}:
             name = f"{path}{each.name} "
             for option in each.all_options:
-                if option.has_effect:
-                    yield "" if option in GLOBAL else path if option in each.shared else name, f"--{option.name}"
+                if not option.has_effect:
+                    continue
+                if option in GLOBAL:
+                    start = ""
+                elif option in each.shared:
+                    start = path
+                else:
+                    start = name
+                yield start, f"--{option.name}"
             yield from flags_of(each, name)
 
 
 def test_each_flag_is_in_a_row_or_names_its_test():
-    tables = (rows.REQUESTS, rows.FILES, rows.ARCHIVES, *WITHOUT_ROW.values())
-    lines = [line for table in tables for row in table for line in BRACKETS.sub(r"\1", row).split("; ")]
+    lines = []
+    for row in rows.REQUESTS + rows.FILES + rows.ARCHIVES:
+        lines += row.commands
+    for commands in WITHOUT_ROW.values():
+        lines += commands
     missing = [
         name + flag
         for name, flag in flags_of(programs.program())
-        if not any(line.startswith(name) and flag in re.split("[ =]", line) for line in lines)
+        if not any(line.startswith(name) and flag in rows.flags_in(line) for line in lines)
     ]
     assert missing == []
     assert [path for path in WITHOUT_ROW if not (ROOT / "tests" / path).exists()] == []
