@@ -1,53 +1,67 @@
-"""Follows settings to the parts that get them. A place is written as `Class.parameter.attribute`."""
+"""Follows settings to the parts that get them.
 
-import ast
+A *place* is an argument in the last call of a class or function, or an attribute of that argument:
+`Applier.quota.limit_bytes` is `quota.limit_bytes` in `Applier(quota=quota)`. A *table* has a Row for each setting.
+"""
+
 import inspect
 import os
-import re
+from importlib import import_module
 from operator import attrgetter
 from types import SimpleNamespace
+from typing import NamedTuple
 
 import pytest
 
-from tests.support.suites import DEFAULT, TESTS, suite_of
+from tests.support.suites import DEFAULT, suite_of
 
 needs_sources = pytest.mark.skipif(
     os.environ.get("ACTCD_TESTS") == "compiled", reason="compiled functions cannot be traced"
 )
 
 
+class Row(NamedTuple):
+    chosen: object
+    """The value that the setting is given."""
+    expected: dict[str, object]
+    """The value that each of its places must then have."""
+
+
 def chosen_in(table):
-    return {name: value for name, (value, *_) in table.items()}
+    return {name: row.chosen for name, row in table.items()}
 
 
 def expected_by(table):
-    """Return the value of each place in *table*.
-
-    A row has the value of a setting, and then places that get it unchanged, or a dict of places and their values.
-    """
+    """Return the value of each place in *table*."""
     expected = {}
-    for value, *places in table.values():
-        for each in places:
-            expected |= each if isinstance(each, dict) else {each: value}
+    for row in table.values():
+        expected |= row.expected
     return expected
 
 
 class Recorder:
     """Records the last call of each part. A start uses earlier instances of some classes for itself."""
 
-    def __init__(self, monkeypatch, parts, **roles):
-        """A part is a class, or a module and a function's name. *roles* name the calls of a part by their arguments."""
-        self.calls, self._roles = {}, roles
-        for part in parts:
-            owner, attribute, name = (*part, part[1]) if isinstance(part, tuple) else (part, "__init__", part.__name__)
-            monkeypatch.setattr(owner, attribute, self._recording(name, getattr(owner, attribute)))
+    def __init__(self, monkeypatch, classes=(), functions=(), roles=None):
+        """*functions* are pairs of a module and a name in it.
 
-    def _recording(self, name, function):
+        Calls are recorded under the name of their class or function. If a class has several uses, *roles* has a
+        function for it, which returns the name for the arguments of a call.
+        """
+        self.calls = {}
+        roles = roles or {}
+        for each in classes:
+            monkeypatch.setattr(each, "__init__", self._recording(each.__init__, each.__name__, roles.get(each)))
+        for module, name in functions:
+            monkeypatch.setattr(module, name, self._recording(getattr(module, name), name))
+
+    def _recording(self, function, name, role_of=None):
         def record(*args, **kwargs):
             bound = inspect.signature(function).bind(*args, **kwargs)
             bound.apply_defaults()
             call = SimpleNamespace(**bound.arguments)
-            self.calls[self._roles[name](call) if name in self._roles else name] = call
+            recorded_name = role_of(call) if role_of else name
+            self.calls[recorded_name] = call
             return function(*args, **kwargs)
 
         return record
@@ -61,18 +75,31 @@ class Recorder:
 
     def arrived(self, table):
         """Return the settings of *table* whose places have the expected values."""
-        expected = {name: expected_by({name: row}) for name, row in table.items()}
-        return {name for name, values in expected.items() if self.values_at(values) == values}
+        return {name for name, row in table.items() if self.values_at(row.expected) == row.expected}
 
 
 def covered_by(own_tests):
     """Yield the settings in *own_tests*, which has them by file and test. Each test must exist, in a suite of CI."""
     for path, tests in own_tests.items():
-        body = ast.parse((TESTS / path).read_text()).body
-        marks = {node.name: node.decorator_list for node in body if isinstance(node, ast.FunctionDef)}
-        common = [node for node in body if isinstance(node, ast.Assign) and ast.unparse(node).startswith("pytestmark")]
-        for test, settings in tests.items():
-            assert test in marks, f"{path} has no {test}"
-            words = re.findall(r"\w+", " ".join(map(ast.unparse, common + marks[test])))
-            assert suite_of(words) in DEFAULT, f"CI does not run {path}::{test}"
-            yield from settings.split()
+        module = import_module("tests." + path.removesuffix(".py").replace("/", "."))
+        for name, settings in tests.items():
+            assert hasattr(module, name), f"{path} has no {name}"
+            marks = _marks_of(module) + _marks_of(getattr(module, name))
+            assert _runs_in_ci(marks), f"CI does not run {path}::{name}"
+            yield from settings
+
+
+def _marks_of(module_or_test):
+    marks = getattr(module_or_test, "pytestmark", [])
+    return marks if isinstance(marks, list) else [marks]
+
+
+def _runs_in_ci(marks):
+    """Return whether CI runs a test with these *marks*, and each of its variants."""
+    names = {mark.name for mark in marks}
+    for mark in marks:
+        if mark.name == "parametrize":
+            _parameters, variants = mark.args
+            for variant in variants:
+                names |= {each.name for each in getattr(variant, "marks", ())}
+    return suite_of(names) in DEFAULT

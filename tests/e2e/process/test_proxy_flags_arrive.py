@@ -1,6 +1,6 @@
 """Each flag of grpc-proxy and gateway, and each setting that `proxy: on` uses, reaches the part that acts on it.
 
-The commands run in this process, up to the start of their actors. The tables have the form of expected_by().
+The commands run in this process, up to the start of their actors. arrivals.py explains the tables.
 """
 
 from dataclasses import fields
@@ -20,15 +20,14 @@ from actcd.proxy.grpcproxy.upstream.connections import limits_of
 from actcd.proxy.tcpproxy.tcp_proxy import TcpProxy
 from tests.e2e.given_settings import as_config, as_flags
 from tests.e2e.harness import initial_cluster
-from tests.e2e.process.arrivals import Recorder, chosen_in, covered_by, expected_by, needs_sources
+from tests.e2e.process.arrivals import Recorder, Row, chosen_in, covered_by, expected_by, needs_sources
 from tests.e2e.security import barriers
 from tests.support.dns_server import resolver_of, serving
 
 pytestmark = [pytest.mark.e2e, needs_sources]
 
-PARTS = (
-    NativeListener,
-    TcpProxy,
+CLASSES = (NativeListener, TcpProxy)
+FUNCTIONS = (
     (grpc_proxy, "make_logger"),
     (grpc_proxy, "self_signed"),
     (v2_proxy, "make_logger"),
@@ -38,68 +37,78 @@ ENVIRONMENT = {"HTTPS_PROXY": "http://127.0.0.1:1"}
 """Connections to loopback addresses never use this proxy."""
 
 LIMITS = {
-    "grpc-keepalive-interval": ("11s", {"NativeListener.limits.keepalive_interval_s": 11}),
-    "grpc-keepalive-min-time": ("12s", {"NativeListener.limits.keepalive_min_time_s": 12}),
-    "grpc-keepalive-timeout": ("13s", {"NativeListener.limits.keepalive_timeout_s": 13}),
-    "max-concurrent-streams": (14, "NativeListener.limits.concurrent_streams_max"),
+    "grpc-keepalive-interval": Row("11s", {"NativeListener.limits.keepalive_interval_s": 11}),
+    "grpc-keepalive-min-time": Row("12s", {"NativeListener.limits.keepalive_min_time_s": 12}),
+    "grpc-keepalive-timeout": Row("13s", {"NativeListener.limits.keepalive_timeout_s": 13}),
+    "max-concurrent-streams": Row(14, {"NativeListener.limits.concurrent_streams_max": 14}),
 }
 VALUES = LIMITS | {
-    "advertise-client-url": ("proxy:1", "ProxyServerActor.settings.advertise_client_url"),
-    "auto-tls": (True, {"NativeListener.security.tls.files.certificate.name": "cert.pem"}),
-    "data-dir": ("data", "self_signed.folder.parent.parent.name"),
-    "dial-keepalive-time": ("15s", {"upstream_limits.ping_after_s": 15}),
-    "dial-keepalive-timeout": ("16s", {"upstream_limits.ping_timeout_s": 16}),
-    "endpoints-auto-sync-interval": ("17s", {"UpstreamActor.settings.sync_interval_s": 17}),
-    "experimental-leasing-prefix": ("l/", {"ProxyServerActor.settings.leasing_prefix": b"l/"}),
-    "max-recv-bytes": (1800, "upstream_limits.message_bytes_max"),
-    "max-send-bytes": (1900, "UpstreamActor.settings.send_bytes_max"),
-    "namespace": ("n/", {"ProxyServerActor.settings.namespace": b"n/"}),
-    "resolver-prefix": ("r/", "RegistryActor.settings.resolver_prefix"),
-    "resolver-ttl": (21, "RegistryActor.settings.resolver_ttl_s"),
-    "self-signed-cert-validity": (22, "self_signed.validity_years"),
+    "advertise-client-url": Row("proxy:1", {"ProxyServerActor.settings.advertise_client_url": "proxy:1"}),
+    "auto-tls": Row(True, {"NativeListener.security.tls.files.certificate.name": "cert.pem"}),
+    "data-dir": Row("data", {"self_signed.folder.parent.parent.name": "data"}),
+    "dial-keepalive-time": Row("15s", {"upstream_limits.ping_after_s": 15}),
+    "dial-keepalive-timeout": Row("16s", {"upstream_limits.ping_timeout_s": 16}),
+    "endpoints-auto-sync-interval": Row("17s", {"UpstreamActor.settings.sync_interval_s": 17}),
+    "experimental-leasing-prefix": Row("l/", {"ProxyServerActor.settings.leasing_prefix": b"l/"}),
+    "max-recv-bytes": Row(1800, {"upstream_limits.message_bytes_max": 1800}),
+    "max-send-bytes": Row(1900, {"UpstreamActor.settings.send_bytes_max": 1900}),
+    "namespace": Row("n/", {"ProxyServerActor.settings.namespace": b"n/"}),
+    "resolver-prefix": Row("r/", {"RegistryActor.settings.resolver_prefix": "r/"}),
+    "resolver-ttl": Row(21, {"RegistryActor.settings.resolver_ttl_s": 21}),
+    "self-signed-cert-validity": Row(22, {"self_signed.validity_years": 22}),
 }
 SWITCHES = {
-    "debug": (True, {"make_logger.settings.log_level": "debug"}),
-    "enable-pprof": (True, {"ProxyServerActor.settings.profiles": PROFILES}),
-    "experimental-enable-grpc-logging": (True, "ProxyServerActor.settings.log_calls"),
-    "experimental-serializable-ordering": (True, "ProxyServerActor.settings.ordered"),
-    "permit-without-stream": (True, "upstream_limits.pings_when_idle"),
-    "proxy-from-environment": (True, {"UpstreamActor.settings.proxies.https": proxies_in(ENVIRONMENT).https}),
+    "debug": Row(True, {"make_logger.settings.log_level": "debug"}),
+    "enable-pprof": Row(True, {"ProxyServerActor.settings.profiles": PROFILES}),
+    "experimental-enable-grpc-logging": Row(True, {"ProxyServerActor.settings.log_calls": True}),
+    "experimental-serializable-ordering": Row(True, {"ProxyServerActor.settings.ordered": True}),
+    "permit-without-stream": Row(True, {"upstream_limits.pings_when_idle": True}),
+    "proxy-from-environment": Row(True, {"UpstreamActor.settings.proxies.https": proxies_in(ENVIRONMENT).https}),
 }
 OWN_TESTS = {
     "e2e/process/test_proxy_flags_arrive.py": {
-        "test_a_member_from_dns_needs_tls_or_insecure_discovery": "discovery-srv discovery-srv-name insecure-discovery"
+        "test_a_member_from_dns_needs_tls_or_insecure_discovery": [
+            "discovery-srv",
+            "discovery-srv-name",
+            "insecure-discovery",
+        ]
     },
     "e2e/security/test_barriers.py": {
-        "test_each_barrier_refuses_its_caller_at_each_listener": f"listen-addr metrics-addr {' '.join(barriers.FLAGS)}",
-        "test_outgoing_connections_verify_the_server_and_show_their_certificate": "cacert cert key "
-        "insecure-skip-tls-verify",
+        "test_each_barrier_refuses_its_caller_at_each_listener": ["listen-addr", "metrics-addr", *barriers.FLAGS],
+        "test_outgoing_connections_verify_the_server_and_show_their_certificate": [
+            "cacert",
+            "cert",
+            "key",
+            "insecure-skip-tls-verify",
+        ],
     },
-    "e2e/security/test_tls.py": {"test_certificates_as_in_the_documentation_of_kubernetes": "endpoints"},
+    "e2e/security/test_tls.py": {"test_certificates_as_in_the_documentation_of_kubernetes": ["endpoints"]},
 }
 
-GATEWAY = {"retry-delay": ("23s", {"TcpProxy.retry_s": 23})}
+GATEWAY = {"retry-delay": Row("23s", {"TcpProxy.retry_s": 23})}
 GATEWAY_TESTS = {
-    "e2e/proxies/test_tcp_gateway.py": {"test_clients_reach_the_running_member": "listen-addr endpoints"},
+    "e2e/proxies/test_tcp_gateway.py": {"test_clients_reach_the_running_member": ["listen-addr", "endpoints"]},
     "unit/cli/test_gateway_command.py": {
-        "test_a_domain_without_records_is_refused": "discovery-srv discovery-srv-name",
-        "test_members_that_dns_names_must_show_the_domains_certificate": "insecure-discovery trusted-ca-file",
+        "test_a_domain_without_records_is_refused": ["discovery-srv", "discovery-srv-name"],
+        "test_members_that_dns_names_must_show_the_domains_certificate": ["insecure-discovery", "trusted-ca-file"],
     },
 }
 
 PROXY_ON = LIMITS | {
-    "enable-grpc-gateway": (False, "ProxyServerActor.settings.http.gateway"),
+    "enable-grpc-gateway": Row(False, {"ProxyServerActor.settings.http.gateway": False}),
     "enable-pprof": SWITCHES["enable-pprof"],
-    "log-level": ("error", "make_logger.settings.log_level"),
-    "max-request-bytes": (
+    "log-level": Row("error", {"make_logger.settings.log_level": "error"}),
+    "max-request-bytes": Row(
         15 << 19,
-        {"UpstreamActor.settings.send_bytes_max": 8 << 20},
-        {"ProxyServerActor.settings.http.message_bytes_max": 8 << 20},
-        {"NativeListener.limits.receive_message_bytes_max": 8 << 20},
+        {
+            "UpstreamActor.settings.send_bytes_max": 8 << 20,
+            "ProxyServerActor.settings.http.message_bytes_max": 8 << 20,
+            "NativeListener.limits.receive_message_bytes_max": 8 << 20,
+        },
     ),
-    "socket-reuse-port": (True, "listen.reuse_port"),
+    "socket-reuse-port": Row(True, {"listen.reuse_port": True}),
     "peer-proxy-from-environment": SWITCHES["proxy-from-environment"],
-    "proxy": ("readonly", {"ProxyServerActor.settings.read_only": True}),
+    "proxy": Row("readonly", {"ProxyServerActor.settings.read_only": True}),
 }
 """security/test_barriers.py has its settings for TLS and browsers, and proxies/test_proxy_on.py those of discovery."""
 
@@ -111,7 +120,7 @@ def skip(*_arguments):
 @pytest.fixture
 def recorder(monkeypatch, tmp_path):
     """Actors are only recorded, and the signals, loggers and garbage collector of this process stay as they are."""
-    made = Recorder(monkeypatch, PARTS)
+    made = Recorder(monkeypatch, CLASSES, FUNCTIONS)
 
     def spawn(actor, **arguments):
         made.calls[actor.__name__] = SimpleNamespace(**arguments)

@@ -56,55 +56,84 @@ from actcd.wal.background_sync import THREAD
 from actcd.wal.log import WriteAheadLog
 from actcd.wal.snapshots import Snapshotter
 from tests.e2e.given_settings import as_config, as_file
-from tests.e2e.process.arrivals import Recorder, chosen_in, covered_by, expected_by, needs_sources
+from tests.e2e.process.arrivals import Recorder, Row, chosen_in, covered_by, expected_by, needs_sources
 from tests.e2e.security import barriers
 
 pytestmark = [pytest.mark.e2e, needs_sources]
 
-PARTS = (
-    *(ApplyActor, CompactorActor, CorruptionActor, LeaseActor, MembershipActor, RaftActor, ServeActor, WalActor),
-    *(WatchActor, Applier, Lessor, LevelDbBackend, NativeListener, Passwords, PeerClient, QuotaWarning, RaftNode),
-    *(SimpleTokens, Snapshotter, Ticker, WriteAheadLog, PeriodicSchedule, RevisionSchedule, PublishActor),
-    *(PeerTransportActor, (storage, "defragment"), (member, "member_id_of"), (load, "self_signed")),
-    *((server, "listen"), (server, "take")),
+CLASSES = (
+    Applier,
+    ApplyActor,
+    CompactorActor,
+    CorruptionActor,
+    LeaseActor,
+    Lessor,
+    LevelDbBackend,
+    MembershipActor,
+    NativeListener,
+    Passwords,
+    PeerClient,
+    PeerTransportActor,
+    PeriodicSchedule,
+    PublishActor,
+    QuotaWarning,
+    RaftActor,
+    RaftNode,
+    RevisionSchedule,
+    ServeActor,
+    SimpleTokens,
+    Snapshotter,
+    Ticker,
+    WalActor,
+    WatchActor,
+    WriteAheadLog,
+)
+FUNCTIONS = (
+    (storage, "defragment"),
+    (member, "member_id_of"),
+    (load, "self_signed"),
+    (server, "listen"),
+    (server, "take"),
 )
 
 NUMBERS = {
-    "auth-password-characters-min": (11, "Passwords.characters_min"),
-    "auth-token-ttl": (12, "SimpleTokens.ttl_s"),
-    "bcrypt-cost": (6, "Passwords.cost"),
-    "bootstrap-defrag-threshold-megabytes": (36, "defragment.threshold_megabytes"),
-    "compact-hash-check-time": (13.0, "CorruptionActor.checks.compaction_s"),
-    "compaction-batch-limit": (14, "ApplyActor.compaction.revisions_per_batch"),
-    "compaction-sleep-interval": (15.0, "ApplyActor.compaction.pause_s"),
-    "corrupt-check-time": (16.0, "CorruptionActor.checks.periodic_s"),
-    "downgrade-check-time": (17.0, "MembershipActor.downgrade_check_s"),
-    "election-timeout": (2000,),
-    "grpc-keepalive-interval": (18.0, "ClientListener.limits.keepalive_interval_s"),
-    "grpc-keepalive-min-time": (19.0, "ClientListener.limits.keepalive_min_time_s"),
-    "grpc-keepalive-timeout": (21.0, "ClientListener.limits.keepalive_timeout_s"),
-    "heartbeat-interval": (40,),
-    "max-concurrent-streams": (22, "ClientListener.limits.concurrent_streams_max"),
-    "max-learners": (23, "Applier.learners_max"),
-    "max-request-bytes": (512 << 10, "ServeActor.options.limits.request_bytes_max"),
-    "max-snapshots": (24, "Snapshotter.max_snapshots"),
-    "max-txn-ops": (25, "ServeActor.options.limits.txn_ops_max"),
-    "max-wals": (26, "WriteAheadLog.max_wals"),
-    "quota-backend-bytes": (
+    "auth-password-characters-min": Row(11, {"Passwords.characters_min": 11}),
+    "auth-token-ttl": Row(12, {"SimpleTokens.ttl_s": 12}),
+    "bcrypt-cost": Row(6, {"Passwords.cost": 6}),
+    "bootstrap-defrag-threshold-megabytes": Row(36, {"defragment.threshold_megabytes": 36}),
+    "compact-hash-check-time": Row(13.0, {"CorruptionActor.checks.compaction_s": 13.0}),
+    "compaction-batch-limit": Row(14, {"ApplyActor.compaction.revisions_per_batch": 14}),
+    "compaction-sleep-interval": Row(15.0, {"ApplyActor.compaction.pause_s": 15.0}),
+    "corrupt-check-time": Row(16.0, {"CorruptionActor.checks.periodic_s": 16.0}),
+    "downgrade-check-time": Row(17.0, {"MembershipActor.downgrade_check_s": 17.0}),
+    "election-timeout": Row(2000, {}),  # its places are in DERIVED
+    "grpc-keepalive-interval": Row(18.0, {"ClientListener.limits.keepalive_interval_s": 18.0}),
+    "grpc-keepalive-min-time": Row(19.0, {"ClientListener.limits.keepalive_min_time_s": 19.0}),
+    "grpc-keepalive-timeout": Row(21.0, {"ClientListener.limits.keepalive_timeout_s": 21.0}),
+    "heartbeat-interval": Row(40, {}),  # its places are in DERIVED
+    "max-concurrent-streams": Row(22, {"ClientListener.limits.concurrent_streams_max": 22}),
+    "max-learners": Row(23, {"Applier.learners_max": 23}),
+    "max-request-bytes": Row(512 << 10, {"ServeActor.options.limits.request_bytes_max": 512 << 10}),
+    "max-snapshots": Row(24, {"Snapshotter.max_snapshots": 24}),
+    "max-txn-ops": Row(25, {"ServeActor.options.limits.txn_ops_max": 25}),
+    "max-wals": Row(26, {"WriteAheadLog.max_wals": 26}),
+    "quota-backend-bytes": Row(
         27 << 20,
-        "Applier.quota.limit_bytes",
-        "QuotaWarning.quota_bytes",
-        "RaftActor.quota_bytes",
-        "ServeActor.options.quota.limit_bytes",
+        {
+            "Applier.quota.limit_bytes": 27 << 20,
+            "QuotaWarning.quota_bytes": 27 << 20,
+            "RaftActor.quota_bytes": 27 << 20,
+            "ServeActor.options.quota.limit_bytes": 27 << 20,
+        },
     ),
-    "raft-read-timeout": (28.0, "PeerClient.read_timeout_s"),
-    "raft-write-timeout": (29.0, "PeerClient.write_timeout_s"),
-    "self-signed-cert-validity": (37, "self_signed.validity_years"),
-    "snapshot-catchup-entries": (31, "RaftActor.catch_up_entries"),
-    "snapshot-count": (32, "ApplyActor.snapshot.entries_max"),
-    "warning-apply-duration": (33.0, "ApplyActor.slow_apply_s"),
-    "warning-unary-request-duration": (34.0, "ServeActor.options.slow_request_s"),
-    "watch-progress-notify-interval": (35.0, "WatchActor.progress_interval_s"),
+    "raft-read-timeout": Row(28.0, {"PeerClient.read_timeout_s": 28.0}),
+    "raft-write-timeout": Row(29.0, {"PeerClient.write_timeout_s": 29.0}),
+    "self-signed-cert-validity": Row(37, {"self_signed.validity_years": 37}),
+    "snapshot-catchup-entries": Row(31, {"RaftActor.catch_up_entries": 31}),
+    "snapshot-count": Row(32, {"ApplyActor.snapshot.entries_max": 32}),
+    "warning-apply-duration": Row(33.0, {"ApplyActor.slow_apply_s": 33.0}),
+    "warning-unary-request-duration": Row(34.0, {"ServeActor.options.slow_request_s": 34.0}),
+    "watch-progress-notify-interval": Row(35.0, {"WatchActor.progress_interval_s": 35.0}),
 }
 """A value that no other setting has, and the places that get it unchanged. Floats are seconds."""
 
@@ -151,97 +180,112 @@ PEER_URL = "https://192.0.2.1:1"
 """SetMemberLocalAddr ignores loopback addresses. A lone member does not connect to its own URL."""
 
 TEXTS = {
-    "advertise-client-urls": ("http://127.0.0.1:1", {"PublishActor.client_urls": ("http://127.0.0.1:1",)}),
-    "auth-token": ("", {"ServeActor.tokens.__class__": NopTokenProvider}),
-    "auto-compaction-mode": ("revision", {"CompactorActor.schedule.__class__": RevisionSchedule}),
-    "auto-compaction-retention": ("38", {"RevisionSchedule.retention": 38}),
-    "data-dir": ("data", "take.path"),
-    "emulated-version": ("3.6", {f"{part}.server_version": RELEASES["3.6"] for part in VERSIONED}),
-    "engine": ("grpcio", {"ClientListener.self.__class__": GrpcioListener}),
-    "feature-gates": ("SetMemberLocalAddr=true", {"PeerClient.local_address": "192.0.2.1"}),
-    "initial-advertise-peer-urls": (PEER_URL, {"PeerTransportActor.identity.peer_urls": (PEER_URL,)}),
-    "initial-cluster": (f"m={PEER_URL}", {"member_id_of.peer_urls": (PEER_URL,)}),
-    "initial-cluster-token": ("t", "member_id_of.token"),
-    "log-sync": ("thread", {"WalActor.background.name": THREAD}),
-    "metrics": ("extensive", {"ServeActor.options.http.timed": True}),
-    "name": ("m", "PublishActor.name"),
-    "wal-dir": ("log", "take.wal_dir"),
+    "advertise-client-urls": Row("http://127.0.0.1:1", {"PublishActor.client_urls": ("http://127.0.0.1:1",)}),
+    "auth-token": Row("", {"ServeActor.tokens.__class__": NopTokenProvider}),
+    "auto-compaction-mode": Row("revision", {"CompactorActor.schedule.__class__": RevisionSchedule}),
+    "auto-compaction-retention": Row("38", {"RevisionSchedule.retention": 38}),
+    "data-dir": Row("data", {"take.path": "data"}),
+    "emulated-version": Row("3.6", {f"{part}.server_version": RELEASES["3.6"] for part in VERSIONED}),
+    "engine": Row("grpcio", {"ClientListener.self.__class__": GrpcioListener}),
+    "feature-gates": Row("SetMemberLocalAddr=true", {"PeerClient.local_address": "192.0.2.1"}),
+    "initial-advertise-peer-urls": Row(PEER_URL, {"PeerTransportActor.identity.peer_urls": (PEER_URL,)}),
+    "initial-cluster": Row(f"m={PEER_URL}", {"member_id_of.peer_urls": (PEER_URL,)}),
+    "initial-cluster-token": Row("t", {"member_id_of.token": "t"}),
+    "log-sync": Row("thread", {"WalActor.background.name": THREAD}),
+    "metrics": Row("extensive", {"ServeActor.options.http.timed": True}),
+    "name": Row("m", {"PublishActor.name": "m"}),
+    "wal-dir": Row("log", {"take.wal_dir": "log"}),
 }
-"""Texts and lists, in the form of expected_by()."""
+"""Texts and lists."""
 
 SEATS = {
-    "found-cluster": ("never", {"SeatEnv.policy.founds": False}),
-    "members": ("m=http://127.0.0.1:3", {"SeatEnv.own.listed": (Seat("m", "http://127.0.0.1:3"),)}),
-    "members-min": (5, "SeatEnv.policy.voters_min"),
-    "rebuild-damaged": (False, "SeatEnv.policy.rebuilds"),
+    "found-cluster": Row("never", {"SeatEnv.policy.founds": False}),
+    "members": Row("m=http://127.0.0.1:3", {"SeatEnv.own.listed": (Seat("m", "http://127.0.0.1:3"),)}),
+    "members-min": Row(5, {"SeatEnv.policy.voters_min": 5}),
+    "rebuild-damaged": Row(False, {"SeatEnv.policy.rebuilds": False}),
 }
 
 DISCOVERY_V3 = {
-    "discovery-config.client.max-recv-bytes": (4100, "V3Registry.service.receive_bytes_max"),
-    "discovery-config.client.max-request-bytes": (4200, "V3Registry.service.send_bytes_max"),
-    "discovery-config.client.auth.token": ("secret", "Caller.login.token"),
-    "discovery-dial-timeout": ("43s", {"Caller.settings.connect_timeout_s": 43}),
-    "discovery-endpoints": (["127.0.0.1:1"], {"V3Registry.service.endpoints": ("127.0.0.1:1",)}),
-    "discovery-insecure-transport": (False, {"Caller.settings.endpoints": [read_endpoint("127.0.0.1:1", tls=True)]}),
-    "discovery-keepalive-time": ("44s", {"Caller.settings.limits.ping_after_s": 44}),
-    "discovery-keepalive-timeout": ("45s", {"Caller.settings.limits.ping_timeout_s": 45}),
-    "discovery-request-timeout": ("46s", {"Caller.settings.timeout_s": 46}),
-    "discovery-token": ("t", "V3Registry.token"),
+    "discovery-config.client.max-recv-bytes": Row(4100, {"V3Registry.service.receive_bytes_max": 4100}),
+    "discovery-config.client.max-request-bytes": Row(4200, {"V3Registry.service.send_bytes_max": 4200}),
+    "discovery-config.client.auth.token": Row("secret", {"Caller.login.token": "secret"}),
+    "discovery-dial-timeout": Row("43s", {"Caller.settings.connect_timeout_s": 43}),
+    "discovery-endpoints": Row(["127.0.0.1:1"], {"V3Registry.service.endpoints": ("127.0.0.1:1",)}),
+    "discovery-insecure-transport": Row(False, {"Caller.settings.endpoints": [read_endpoint("127.0.0.1:1", tls=True)]}),
+    "discovery-keepalive-time": Row("44s", {"Caller.settings.limits.ping_after_s": 44}),
+    "discovery-keepalive-timeout": Row("45s", {"Caller.settings.limits.ping_timeout_s": 45}),
+    "discovery-request-timeout": Row("46s", {"Caller.settings.timeout_s": 46}),
+    "discovery-token": Row("t", {"V3Registry.token": "t"}),
 }
 DISCOVERY_V2 = {
-    "discovery": ("http://127.0.0.1:1/t", "V2Registry.url"),
-    "discovery-proxy": ("http://127.0.0.1:2", "V2Registry.proxy"),
+    "discovery": Row("http://127.0.0.1:1/t", {"V2Registry.url": "http://127.0.0.1:1/t"}),
+    "discovery-proxy": Row("http://127.0.0.1:2", {"V2Registry.proxy": "http://127.0.0.1:2"}),
 }
 
 OWN_TESTS = {
     "e2e/clusters/test_cluster.py": {
-        "test_a_new_member_gets_a_snapshot_and_votes_after_its_promotion": "initial-cluster-state"
+        "test_a_new_member_gets_a_snapshot_and_votes_after_its_promotion": ["initial-cluster-state"]
     },
     "e2e/clusters/test_discovery.py": {
-        "test_members_find_each_other_through_an_etcd": "discovery-user discovery-password",
-        "test_members_find_each_other_through_dns": "discovery-srv discovery-srv-name",
+        "test_members_find_each_other_through_an_etcd": ["discovery-user", "discovery-password"],
+        "test_members_find_each_other_through_dns": ["discovery-srv", "discovery-srv-name"],
     },
-    "e2e/commands/test_usage.py": {"test_a_prefix_with_too_much_history_is_refused_until_a_compaction": "limits"},
-    "e2e/extensions/test_extensions.py": {"test_extensions_work_as_in_the_tutorial": "extensions"},
-    "e2e/monitoring/test_pages.py": {"test_profiles_are_served_if_enabled": "enable-pprof"},
+    "e2e/commands/test_usage.py": {"test_a_prefix_with_too_much_history_is_refused_until_a_compaction": ["limits"]},
+    "e2e/extensions/test_extensions.py": {"test_extensions_work_as_in_the_tutorial": ["extensions"]},
+    "e2e/monitoring/test_pages.py": {"test_profiles_are_served_if_enabled": ["enable-pprof"]},
     "e2e/monitoring/test_tracing.py": {
-        "test_calls_are_child_spans_of_sampled_clients": "enable-distributed-tracing distributed-tracing-address "
-        "distributed-tracing-service-name distributed-tracing-instance-id",
-        "test_calls_without_a_parent_are_sampled_at_the_rate": "distributed-tracing-sampling-rate",
+        "test_calls_are_child_spans_of_sampled_clients": [
+            "enable-distributed-tracing",
+            "distributed-tracing-address",
+            "distributed-tracing-service-name",
+            "distributed-tracing-instance-id",
+        ],
+        "test_calls_without_a_parent_are_sampled_at_the_rate": ["distributed-tracing-sampling-rate"],
     },
     "e2e/process/test_containers.py": {
-        "test_members_and_commands_follow_the_proxy_only_if_asked": "peer-proxy-from-environment"
+        "test_members_and_commands_follow_the_proxy_only_if_asked": ["peer-proxy-from-environment"]
     },
-    "e2e/process/test_reload.py": {"test_the_log_level_changes_without_a_restart": "log-level"},
+    "e2e/process/test_reload.py": {"test_the_log_level_changes_without_a_restart": ["log-level"]},
     "e2e/process/test_settings_arrive.py": {
-        "test_each_text_and_list_arrives": "SetMemberLocalAddr",
-        "test_a_member_that_cannot_lock_its_memory_does_not_start": "memory-mlock",
+        "test_each_text_and_list_arrives": ["SetMemberLocalAddr"],
+        "test_a_member_that_cannot_lock_its_memory_does_not_start": ["memory-mlock"],
     },
     "e2e/process/test_threads.py": {
-        "test_each_actor_of_an_embedded_member_has_a_thread_that_ends_with_it": "dispatcher",
-        "test_only_the_actors_are_pinned_and_no_two_members_share_a_cpu": "pin-actors",
+        "test_each_actor_of_an_embedded_member_has_a_thread_that_ends_with_it": ["dispatcher"],
+        "test_only_the_actors_are_pinned_and_no_two_members_share_a_cpu": ["pin-actors"],
     },
     "e2e/proxies/test_proxy_on.py": {
-        "test_a_readonly_proxy_finds_its_peers_in_dns_and_applies_its_rules_to_json": "proxy"
+        "test_a_readonly_proxy_finds_its_peers_in_dns_and_applies_its_rules_to_json": ["proxy"]
     },
-    "e2e/recovery/test_force_new_cluster.py": {"test_the_last_member_continues_alone": "force-new-cluster"},
+    "e2e/recovery/test_force_new_cluster.py": {"test_the_last_member_continues_alone": ["force-new-cluster"]},
     "e2e/security/test_barriers.py": {
-        "test_each_barrier_refuses_its_caller_at_each_listener": "listen-client-urls listen-client-http-urls "
-        f"listen-metrics-urls listen-peer-urls {' '.join(barriers.SETTINGS)}",
-        "test_outgoing_connections_verify_the_server_and_show_their_certificate": "peer-client-cert-file "
-        "peer-client-key-file discovery-cacert discovery-cert discovery-key discovery-insecure-skip-tls-verify "
-        "discovery-config.client.secure.server-name",
+        "test_each_barrier_refuses_its_caller_at_each_listener": [
+            "listen-client-urls",
+            "listen-client-http-urls",
+            "listen-metrics-urls",
+            "listen-peer-urls",
+            *barriers.SETTINGS,
+        ],
+        "test_outgoing_connections_verify_the_server_and_show_their_certificate": [
+            "peer-client-cert-file",
+            "peer-client-key-file",
+            "discovery-cacert",
+            "discovery-cert",
+            "discovery-key",
+            "discovery-insecure-skip-tls-verify",
+            "discovery-config.client.secure.server-name",
+        ],
     },
     "e2e/security/test_initial_root.py": {
-        "test_seats_serve_nobody_without_a_login_and_are_archived": "initial-root-password-file"
+        "test_seats_serve_nobody_without_a_login_and_are_archived": ["initial-root-password-file"]
     },
-    "e2e/security/test_tls.py": {"test_automatic_certificates_work_with_etcd": "auto-tls peer-auto-tls"},
+    "e2e/security/test_tls.py": {"test_automatic_certificates_work_with_etcd": ["auto-tls", "peer-auto-tls"]},
     "unit/daemon/logging/test_log_outputs.py": {
-        "test_the_logger_rotates_where_asked": "enable-log-rotation log-rotation-config-json"
+        "test_the_logger_rotates_where_asked": ["enable-log-rotation", "log-rotation-config-json"]
     },
     "unit/daemon/logging/test_logs.py": {
-        "test_every_output_gets_every_line": "log-outputs",
-        "test_format_follows_the_terminal_unless_given": "log-format",
+        "test_every_output_gets_every_line": ["log-outputs"],
+        "test_format_follows_the_terminal_unless_given": ["log-format"],
     },
 }
 """The tests that show the effect of the other settings."""
@@ -263,8 +307,9 @@ class RecordedNode(Node):
         super().__init__()
         self.peer_url = self.peer_url.replace("http", "https")
         self._metrics_port = metrics_port
-        self._chosen, self.in_file = {}, {}
-        self.recorder = Recorder(monkeypatch, PARTS, NativeListener=role_of)
+        self._chosen = {}
+        self.in_file = {}
+        self.recorder = Recorder(monkeypatch, CLASSES, FUNCTIONS, roles={NativeListener: role_of})
 
     def settings(self):
         return super().settings() | {
@@ -344,8 +389,9 @@ def cancel(*_arguments):
 @pytest.mark.parametrize("name", SEATS)
 def test_each_setting_of_the_list_changes_its_own_place_and_no_other(tmp_path, monkeypatch, name):
     monkeypatch.setattr(process, "lobby", cancel)
-    recorder = Recorder(monkeypatch, [(process, "SeatEnv")])
-    config = as_config({"name": "m", "data-dir": tmp_path, "members": "m=http://127.0.0.1:2", name: SEATS[name][0]})
+    recorder = Recorder(monkeypatch, functions=[(process, "SeatEnv")])
+    usual = {"name": "m", "data-dir": tmp_path, "members": "m=http://127.0.0.1:2"}
+    config = as_config(usual | {name: SEATS[name].chosen})
     no_signal = SimpleNamespace(came=lambda: False, wakes=lambda _: None)
     with pytest.raises(Cancelled):
         process.SeatProcess(config, structlog.get_logger(), no_signal, None, None).run()
@@ -354,7 +400,7 @@ def test_each_setting_of_the_list_changes_its_own_place_and_no_other(tmp_path, m
 
 @pytest.mark.parametrize("table", [DISCOVERY_V3, DISCOVERY_V2], ids=["v3", "v2"])
 def test_each_setting_of_discovery_arrives(monkeypatch, table):
-    recorder = Recorder(monkeypatch, [Caller, V2Registry, V3Registry])
+    recorder = Recorder(monkeypatch, classes=[Caller, V2Registry, V3Registry])
     with pytest.raises(Cancelled):
         find_peers(as_config(chosen_in(table)), SimpleNamespace(wait_for=cancel))
     assert recorder.values_at(expected_by(table)) == expected_by(table)
