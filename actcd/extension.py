@@ -30,6 +30,7 @@ from actcd.actors.messages.extension import (
     WatchUpdate,
 )
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules
+from actcd.core.clock import Clock
 from actcd.core.errors import TooManyRequests
 from actcd.core.metrics import Distribution, Sample
 from actcd.core.seats.recovery import Predecessor
@@ -46,6 +47,7 @@ __all__ = [
     "Caller",
     "Changes",
     "ClientStreamClosed",
+    "Clock",
     "Code",
     "Distribution",
     "ExtensionActor",
