@@ -8,12 +8,6 @@ unexport PYTHONDONTWRITEBYTECODE
 
 COMPILE_BEHIND = $(BIN)/python -m tools.compiled background
 
-# Python prefers a compiled module beside its source, even an outdated one that is left in an updated checkout.
-REMOVE_OLD = find $(addprefix actcd/,actors/ services/ wal/) -name '*.so' -delete
-# Bytecode keeps git from removing a top-level folder that has moved into actcd/.
-LEFT_OVER = $(dir $(wildcard $(addsuffix /__pycache__,archive cli client core daemon extensions files net proxy storage testing)))
-REMOVE_LEFT_OVER = $(if $(LEFT_OVER),find $(LEFT_OVER) \( -name '*.pyc' -o -name 'hot_path-*.so' -o -type d -empty \) -delete)
-
 PYTEST = $(BIN)/pytest $(PYTEST_OPTIONS) $(if $(ONLY),-k '$(ONLY)')
 CHECKS = MAKE='$(MAKE)' $(BIN)/python -m tools.checks
 PARALLEL := --dist worksteal -n
@@ -314,8 +308,6 @@ $(VENV)/run.stamp: EXTRA := compile
 $(VENV)/dev.stamp: EXTRA := dev
 $(VENV)/run.stamp $(VENV)/dev.stamp: pyproject.toml constraints.txt $(if $(and $(realpath $(BIN)/python),$(realpath .editable/actcd)),,incomplete)
 	@sh tools/environment.sh $(VENV) $(EXTRA) '$(PYTHON)'
-	@$(REMOVE_OLD)
-	-@$(REMOVE_LEFT_OVER)
 	@touch $@
 
 incomplete:
