@@ -64,7 +64,8 @@ class SnapshotInstall:
         self._writer.persist(self._worker, replace, lambda _: self._end(message))
 
     def _end(self, message: InstallSnapshot) -> None:
-        applier, subscribers, index = self._applier, self._subscribers, message.snapshot.metadata.index
+        applier, subscribers, metadata = self._applier, self._subscribers, message.snapshot.metadata
+        index = metadata.index
         leases_before = set(applier.leases.ids)
         applier.store.frozen = None
         applier.restart()
@@ -72,6 +73,7 @@ class SnapshotInstall:
         applier.allocated_bytes = store.backend.size_bytes()  # the last measurement may be of the old store
         assert store.applied_index >= index, (store.applied_index, index)
         self.is_running = False
+        subscribers.term = max(subscribers.term, metadata.term)
         subscribers.commit = max(subscribers.commit, Index(store.applied_index))
         self._logger.info("applied a snapshot from the leader", index=index, revision=store.revision)
         # Entries that the snapshot replaced may have invalidated any token, so all clients have to authenticate again.

@@ -447,7 +447,6 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
     def _notice_role(self, message: SoftState) -> None:
         if self.leader and not message.leader:
             self._leader_requirement.begin_election()
-        self.status.term = message.term
         self._leadership.notice(message.leader, self._now_s())
         self._proposals.follow_leader()
         if message.leader:

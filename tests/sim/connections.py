@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.net.rpc import OK, Code, Status
+from actcd.proto.rpc_pb2 import CompactionResponse
+from actcd.testing.history.revisions import Failure
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -33,6 +35,17 @@ class Caller:
         self._cluster = cluster
         self._member = member
         self._life = member.life
+        self._engine = member.engine
+        self._term_min = member.engine.term if member.engine else 0
+
+    def _check_term(self, message: bytes) -> None:
+        """A response has no lower raft term than one that its member has sent before the call began."""
+        if not message:  # MoveLeader's; every other response begins with a header
+            return
+        term = CompactionResponse.FromString(message).header.raft_term
+        if term < self._term_min:
+            raise Failure(f"{self._member.name} went back from term {self._term_min} to {term} in {self.method}")
+        self._engine.term = max(self._engine.term, term)
 
     def _arrives(self, then: Callable[[], None]) -> None:
         """Call *then* on the member's loop after a delay, unless the member crashes before."""
@@ -93,6 +106,7 @@ class Call(Caller):
         return self._done
 
     def reply(self, message: bytes) -> None:
+        self._check_term(message)
         self._finish(OK, message)
 
     def fail(self, status: Status) -> None:
@@ -205,6 +219,7 @@ class Stream(Caller):
     def send(self, message: bytes) -> None:
         if self._ended:
             return
+        self._check_term(message)
         self.unsent_bytes += len(message)
         schedule = self._cluster.schedule
         sent_s = schedule.now_s + schedule.spent_s

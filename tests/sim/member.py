@@ -73,6 +73,8 @@ class Engine:
         self.http = http
         self.routes = routes
         self.open = False
+        self.term = 0
+        """The highest raft term in its responses."""
 
     async def start(self) -> None:
         """Accept clients."""

@@ -9,7 +9,7 @@ from actcd.core.types import Index, Term
 
 
 class MemberStatus:
-    """A listener's copy of the state that RaftActor and ApplyActor own. ServeActor updates it from their messages."""
+    """A listener's copy of the state that ApplyActor owns. ServeActor updates it from that actor's messages."""
 
     def __init__(self, server_version: str) -> None:
         self.server_version: Final = server_version
@@ -21,7 +21,10 @@ class MemberStatus:
         self.downgrade = Downgrade()
         """The state of a downgrade of the cluster."""
         self.term = Term(0)
-        """The current raft term."""
+        """The raft term in which the latest entry was applied. As in etcd, a new term shows with its first entry.
+
+        Responses to writes and watches get their term from ApplyActor, too, so no response falls behind an earlier one.
+        """
         self.commit_index = Index(0)
         """The highest index that is known to be committed."""
         self.is_learner = False
