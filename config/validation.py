@@ -55,7 +55,7 @@ def warnings(config: Config) -> Iterator[ConfigWarning]:
         yield ConfigWarning("warning", "the largest request exceeds what is recommended", fields)
     retention = config.clustering.auto_compaction_retention
     if config.clustering.auto_compaction_mode == "revision" and retention and plain_number(retention) is None:
-        fields = {"key": "auto-compaction-retention", "value": retention}
+        fields = {"key": "auto-compaction-retention", "retention": retention}
         yield ConfigWarning("warning", "mode revision needs a number of revisions; a duration compacts nothing", fields)
     if not is_bcrypt_cost(config.auth.bcrypt_cost):
         fields = {"key": "bcrypt-cost", "used": BCRYPT_COST_DEFAULT}
