@@ -2,7 +2,8 @@
 
 The hub (core/mvcc/watch/hub.py) decides which watcher receives which events. This actor passes the changes to it, and
 sends the resulting frames, one message per listener. Watchers that are behind catch up in rounds, which are the
-steps of a job, so that they do not delay the others.
+steps of a job, so that they do not delay the others. Each slice of rounds waits until the listeners have handled the
+frames of the previous one, because only they can report that a stream is blocked.
 
 Batched streams, such as that of the archive, receive their frames at most once in BATCH_S, joined where possible. A
 write then costs them no message, and wakes none of their threads. The events are encoded immediately all the same:
@@ -11,10 +12,11 @@ reading them again later takes several times as long, because they have left the
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final, assert_never, final
 
 from actcd.actors.messages.apply import ObserveAuth, ObserveChanges
-from actcd.actors.messages.common import Reply, Tick
+from actcd.actors.messages.common import Reply, Tick, send_through
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.serve import AuthUpdate, TokensUsed, WatchFrames
 from actcd.actors.messages.usage import WatchWork
@@ -31,7 +33,7 @@ from actcd.actors.messages.watch import (
 )
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
-from actcd.actors.runtime.scheduler import READING
+from actcd.actors.runtime.scheduler import READING, Share
 from actcd.core.auth.permissions import READ
 from actcd.core.auth.rules import NO_RULES, AuthInfo, AuthRules
 from actcd.core.errors import EtcdError
@@ -52,6 +54,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from actcd.actors.messages.apply import ApplyMessage
+    from actcd.actors.messages.common import Barrier
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.apply.header import ResponseHeaders
     from actcd.core.clock import Clock
@@ -61,6 +64,8 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.watch.streams import Watcher
     from actcd.core.steps import Steps
     from actcd.proto.rpc_pb2 import WatchCreateRequest
+
+    Listener = Address[WatchFrames | WatchWork | Barrier]
 
 WATCHERS_PER_ROUND_MAX = 512
 """Maximum number of watchers that one catch-up round makes synced (etcd's limit)."""
@@ -73,8 +78,15 @@ class _BatchDue:
     """Sent to the actor itself, BATCH_S after a batch."""
 
 
+class _SliceHandled:
+    """Sent to the actor itself, through the listeners that got frames in a slice of catching up."""
+
+
+_Message = WatchMessage | _BatchDue | _SliceHandled
+
+
 @final
-class WatchActor(NodeActor[WatchMessage | _BatchDue]):
+class WatchActor(NodeActor[_Message]):
     """Manages all watchers of this member.
 
     Owns: the hub. Tells: ServeActors (frames). Fails when: there is a gap between events.
@@ -105,7 +117,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
         self._thread_s = thread_s
         self._measured_until_s = 0.0
         self._hub: WatchHub  # created when the start revision is known
-        self._listeners: dict[StreamId, Address[WatchFrames | WatchWork]] = {}
+        self._listeners: dict[StreamId, Listener] = {}
         self._batches: dict[StreamId, list[Frame]] = {}
         """The unsent frames of each batched stream."""
         self._is_batching = False
@@ -126,7 +138,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
         self._apply.tell(ObserveAuth(self.actor_ref))
 
     @override
-    def handle(self, message: WatchMessage | _BatchDue) -> None:
+    def handle(self, message: _Message) -> None:
         if self._view is None:
             if isinstance(message, RevisionsApplied):
                 self._begin(message)
@@ -139,6 +151,8 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
                     self._send_events(message.revisions)
             case _BatchDue():
                 self._next_batch()
+            case _SliceHandled():
+                self._catching_up = False
             case FlushBatch():
                 self._send_batches()
                 message.after.send()
@@ -176,10 +190,22 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
             case _:
                 assert_never(message)
         if hub.unsynced_count and not self._catching_up:
-            self._catching_up = True
-            self._dispatcher.scheduler.run(self._catch_up(), lambda _: None, READING, at_once=False)
+            self._begin_slice()
 
-    def _catch_up(self) -> Steps[None]:
+    def _begin_slice(self) -> None:
+        """Start a job that catches up, and ends at its first pause."""
+        self._catching_up = True
+        job = Share("watchers")
+        listeners: dict[Listener, None] = {}
+        end = partial(self._end_slice, job, listeners)
+        self._dispatcher.scheduler.run(self._catch_up(listeners), end, READING, job, paused=end, at_once=False)
+
+    def _end_slice(self, job: Share, listeners: dict[Listener, None], _result: None = None) -> None:
+        job.done = True
+        send_through(list(listeners), Delivery(self.actor_ref, _SliceHandled()))
+
+    def _catch_up(self, listeners: dict[Listener, None]) -> Steps[None]:
+        """Run rounds, and add the receivers of their frames to *listeners*."""
         while self._hub.unsynced_count:
             began_s = self._thread_s()
             served: list[Watcher] = []
@@ -187,8 +213,9 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
             self._charge(served, self._thread_s() - began_s)
             self._send(frames)
             self._send_batches()  # only sent frames can block a stream, which limits their memory
+            for frame in frames:
+                listeners[self._listeners[frame.stream]] = None
             yield
-        self._catching_up = False
 
     def _charge(self, served: list[Watcher], processor_s: float) -> None:
         """Charge a round to one of its watchers, for `actcd top`. Over many rounds, each gets its share."""
@@ -277,7 +304,7 @@ class WatchActor(NodeActor[WatchMessage | _BatchDue]):
 
     def _send(self, frames: list[Frame]) -> bool:
         """Send *frames* to their listeners. Return False if there are none."""
-        by_listener: dict[Address[WatchFrames | WatchWork], list[Frame]] = {}
+        by_listener: dict[Listener, list[Frame]] = {}
         batches = self._batches
         for frame in frames:
             stream = frame.stream

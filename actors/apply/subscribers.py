@@ -19,7 +19,7 @@ from actcd.actors.messages.apply import (
     ObserveView,
     Subscription,
 )
-from actcd.actors.messages.common import Barrier, MembershipUpdate
+from actcd.actors.messages.common import Barrier, MembershipUpdate, send_through
 from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published, TokensUsed
 from actcd.actors.messages.usage import StoreFull
 from actcd.actors.messages.watch import Restored, RevisionsApplied
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.serve import AuthEvent
     from actcd.actors.runtime.actor import Dispatcher
-    from actcd.actors.runtime.address import Address, AnyDelivery
+    from actcd.actors.runtime.address import Address
     from actcd.core.apply.applier import Applier
     from actcd.core.auth.tokens import TokenEvent
     from actcd.core.errors import EtcdError
@@ -183,7 +183,7 @@ class Subscribers:
         A client then reads its writes on any listener, and the limits of prefixes count them.
         """
         observers: list[Address[Barrier]] = [*self._changes, *self._views] if self.pins_views else []
-        _send_through([observer for observer in observers if observer is not waiter], Delivery(waiter, completed))
+        send_through([observer for observer in observers if observer is not waiter], Delivery(waiter, completed))
 
     @property
     def are_behind(self) -> bool:
@@ -194,7 +194,7 @@ class Subscribers:
         """Count a published batch. Call it only if views are pinned."""
         self._unconfirmed_count += 1
         if self._unconfirmed_count % BATCHES_PER_BARRIER == 0:
-            _send_through([*self._changes, *self._views], Delivery(self._owner, CaughtUp()))
+            send_through([*self._changes, *self._views], Delivery(self._owner, CaughtUp()))
 
     def caught_up(self) -> None:
         self._unconfirmed_count -= BATCHES_PER_BARRIER
@@ -297,10 +297,3 @@ class Subscribers:
             cluster.downgrade,
             self._applier.storage_version,
         )
-
-
-def _send_through(actors: Sequence[Address[Barrier]], delivery: AnyDelivery) -> None:
-    """Send *delivery* when *actors*, one after the other, have handled the messages in their mailboxes."""
-    for actor in reversed(actors):
-        delivery = Delivery(actor, Barrier(delivery))
-    delivery.send()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
+from actcd.actors.runtime.address import Delivery
 from actcd.core.membership.downgrade import Downgrade
 
 if TYPE_CHECKING:
@@ -50,6 +51,13 @@ class Barrier(NamedTuple):
     """
 
     after: AnyDelivery
+
+
+def send_through(actors: Sequence[Address[Barrier]], delivery: AnyDelivery) -> None:
+    """Send *delivery* when *actors*, one after the other, have handled the messages in their mailboxes."""
+    for actor in reversed(actors):
+        delivery = Delivery(actor, Barrier(delivery))
+    delivery.send()
 
 
 class Question(Protocol[S_contra, A_co]):

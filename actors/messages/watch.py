@@ -11,7 +11,7 @@ from actcd.actors.messages.serve import AuthEvent
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from actcd.actors.messages.common import Reply
+    from actcd.actors.messages.common import Barrier, Reply
     from actcd.actors.messages.serve import WatchFrames
     from actcd.actors.messages.usage import WatchWork
     from actcd.actors.runtime.address import Address, AnyDelivery
@@ -42,7 +42,7 @@ class Restored(NamedTuple):
 class WatchRequestReceived(NamedTuple):
     """A client sent a WatchRequest. *request* has been validated."""
 
-    listener: Address[WatchFrames | WatchWork]
+    listener: Address[WatchFrames | WatchWork | Barrier]
     stream: StreamId
     request: bytes
     user: str | None = None
@@ -62,21 +62,21 @@ class FlushBatch(NamedTuple):
 class StreamClosed(NamedTuple):
     """The stream has ended: remove its watchers."""
 
-    listener: Address[WatchFrames | WatchWork]
+    listener: Address[WatchFrames | WatchWork | Barrier]
     stream: StreamId
 
 
 class StreamBlocked(NamedTuple):
     """The stream has too much unsent data: send nothing until StreamDrained."""
 
-    listener: Address[WatchFrames | WatchWork]
+    listener: Address[WatchFrames | WatchWork | Barrier]
     stream: StreamId
 
 
 class StreamDrained(NamedTuple):
     """All data of this stream has been sent."""
 
-    listener: Address[WatchFrames | WatchWork]
+    listener: Address[WatchFrames | WatchWork | Barrier]
     stream: StreamId
 
 

@@ -22,6 +22,7 @@ from actcd.proto.rpc_pb2 import WatchRequest
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from actcd.actors.messages.common import Barrier
     from actcd.actors.messages.serve import WatchFrames
     from actcd.actors.messages.usage import WatchWork
     from actcd.actors.messages.watch import WatchMessage
@@ -70,7 +71,11 @@ class WatchStreams:
     """Implements services.server.WatchStreams. Belongs to the listener's thread."""
 
     def __init__(
-        self, watch: Address[WatchMessage], listener: Address[WatchFrames | WatchWork], owner: int, scheduler: Scheduler
+        self,
+        watch: Address[WatchMessage],
+        listener: Address[WatchFrames | WatchWork | Barrier],
+        owner: int,
+        scheduler: Scheduler,
     ) -> None:
         """*owner* is the listener's number, which makes its stream numbers unique for WatchActor."""
         self._watch = watch

@@ -233,3 +233,25 @@ def test_a_watcher_that_reads_catches_up_in_large_messages_beside_stalled_stream
     responses = watching.sent()
     assert sum(len(each.events) for each in responses) == 1000
     assert len(responses) < 40
+
+
+def test_catching_up_waits_for_a_busy_listener_while_synced_watchers_go_on(watching):
+    """With a thread of its own, the listener reports a blocked stream only when the kernel lets it run."""
+    watching.dispatcher.pause_after_each_step()
+    watching.tell(watching.write(*[b"b" * 10_000] * 1000))
+    watching.create(TWO, watching.other)
+    watching.listener.is_busy = True
+    watching.create(range_end=b"c", start_revision=1)
+    _created, _first_round, barrier = watching.listener.take()
+
+    watching.tell(watching.write(b"a"))
+    assert revisions(watching.sent(watching.other, TWO)) == [1002]
+    assert watching.listener.take() == []
+
+    watching.listener.is_busy = False
+    watching.tell(StreamBlocked(watching.listener, ONE))
+    barrier.after.send()
+    watching.dispatcher.run()
+    assert watching.sent() == []
+    watching.tell(StreamDrained(watching.listener, ONE))
+    assert revisions(watching.sent())[-1] == 1002

@@ -5,6 +5,7 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING
 
+from actcd.actors.messages.common import Barrier
 from actcd.actors.messages.watch import (
     RevisionsApplied,
     WatchRequestReceived,
@@ -33,6 +34,18 @@ PROGRESS_S = 600.0
 ONE, TWO = StreamId(1), StreamId(2)
 
 
+class Listener(FakeMailbox):
+    """Passes barriers on at once, unless it is busy."""
+
+    is_busy = False
+
+    def tell(self, message):
+        if isinstance(message, Barrier) and not self.is_busy:
+            message.after.send()
+        else:
+            super().tell(message)
+
+
 class Watching:
     """A WatchActor with a store and two listeners."""
 
@@ -41,7 +54,7 @@ class Watching:
         self.store = Store.open(MemoryBackend())
         self.apply = FakeMailbox()
         self.timers = []
-        self.listener, self.other = FakeMailbox(), FakeMailbox()
+        self.listener, self.other = Listener(), Listener()
         self.actor = self.dispatcher.spawn(
             WatchActor,
             headers=ResponseHeaders(CLUSTER, MEMBER),
