@@ -7,6 +7,7 @@ between members. page_routes.py takes those that arrive.
 from __future__ import annotations
 
 from functools import partial
+from types import MappingProxyType
 from typing import TYPE_CHECKING, ClassVar, assert_never, final
 
 from actcd.actors.messages.apply import ObserveCluster
@@ -312,9 +313,8 @@ class PeerTransportActor(NodeActor[PeerTransportMessage | AppliedIndex], Transpo
 
     def _activity(self) -> PeerActivityUpdate:
         peers = self._links.peers.items()
-        return PeerActivityUpdate(
-            {member: peer.active_since_s for member, peer in peers if peer.active_since_s is not None}
-        )
+        since_s = {member: peer.active_since_s for member, peer in peers if peer.active_since_s is not None}
+        return PeerActivityUpdate(MappingProxyType(since_s))  # all observers keep it
 
     def _set_paused(self, *, paused: bool) -> None:
         self._paused = paused

@@ -115,6 +115,8 @@ class BootstrappedServer(NamedTuple):
     snapshot_index: Index
     unsaved_bytes: int
     """Size of the entries after the snapshot that the store has applied."""
+    last_index: Index
+    """The end of the log at the start."""
     raft: RaftNode
     applier: Applier
     restarted: bool
@@ -259,6 +261,7 @@ def _stand_up(
         metadata=metadata,
         wal=recovered.wal,
         snapshots=snapshots,
+        last_index=raft.log.last,
         snapshot_index=snapshot_index,
         unsaved_bytes=sum(len(entry.data) for entry in recovered.entries if entry.index <= store.applied_index),
         raft=raft,

@@ -41,7 +41,7 @@ def spawn_listeners(
 ) -> tuple[list[Address[ServeMessage]], Callable[[], Address[ServeMessage]]]:
     """Return the listeners for clients, and a function that spawns the one for extensions."""
     config, env, member, logger = wiring.config, wiring.env, wiring.config.member, wiring.env.log_of("serve")
-    hashers = [wiring.worker() for _ in range(min(os.cpu_count() or 1, HASHERS_MAX))]
+    hashers = tuple(wiring.worker() for _ in range(min(os.cpu_count() or 1, HASHERS_MAX)))
     workers = Workers(wiring.worker(), storage.exporter, wiring.worker(), hashers)
     cost = config.auth.bcrypt_cost
     passwords = Passwords(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from concurrent.futures import Future
+from functools import partial
 from math import inf
 from random import Random
 from typing import TYPE_CHECKING, NamedTuple
@@ -112,9 +113,9 @@ def _may_have_begun_unequal(booted: BootstrappedServer) -> bool:
     return len(booted.known or booted.applier.cluster.members) != 1 and (is_young or has_alarm)
 
 
-def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
+def spawn_cluster(wiring: Wiring, booted: BootstrappedServer, storage: StorageActors) -> ClusterActors:
     """Spawn the actors that cooperate with other members."""
-    config, booted, env = wiring.config, wiring.booted, wiring.env
+    config, env = wiring.config, wiring.env
     gates = config.member.feature_gates
     raft = wiring.spawn(
         RaftActor,
@@ -130,7 +131,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         cluster_id=booted.metadata.cluster_id,
         is_new=booted.raft.log.last_term <= BOOTSTRAP_TERM and len(booted.known) != 1,  # no peer knows a sole founder
         quota_bytes=config.member.quota_backend_bytes,
-        mark_diverged=lambda: mark_diverged(booted.snap_folder.parent, booted.fs),
+        mark_diverged=partial(mark_diverged, booted.snap_folder.parent, booted.fs),
     )
     watch = wiring.spawn(
         WatchActor,
@@ -171,9 +172,9 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         known=booted.known,
         listed=config.seats.members,
         has_seat=env.seat is not None,
-        make_client=lambda: peer_client(config, env.listeners.peer_tls, env.log_of("peer")),
-        make_engine=lambda http, take_over: make_peer_engine(
-            http, take_over, env.listeners.peers, env.host.crashed, env.log_of("peer")
+        make_client=partial(peer_client, config, env.listeners.peer_tls, env.log_of("peer")),
+        make_engine=partial(
+            make_peer_engine, listeners=env.listeners.peers, fatal=env.host.crashed, logger=env.log_of("peer")
         ),
         apply=storage.apply,
         raft=raft,
@@ -184,7 +185,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
         snap_folder=booted.snap_folder,
         timeout_s=wiring.request_timeout_s,
         clock=env.clock,
-        removed=lambda: env.ticker.after(RETIRE_AFTER_S, Delivery(ShutdownRef(env.host), None)),
+        removed=partial(env.ticker.after, RETIRE_AFTER_S, Delivery(ShutdownRef(env.host), None)),
         logger=env.log_of("peer").bind(local_member_id=f"{wiring.member_id:x}"),
     )
     membership = wiring.spawn(
@@ -212,6 +213,7 @@ def spawn_cluster(wiring: Wiring, storage: StorageActors) -> ClusterActors:
 
 def spawn_seat(
     wiring: Wiring,
+    booted: BootstrappedServer,
     storage: StorageActors,
     cluster: ClusterActors,
     space: Address[ObserveDiskSpace],
@@ -222,7 +224,6 @@ def spawn_seat(
     from actcd.actors.seat.actor import SeatActor  # only needed with the list
     from actcd.actors.seat.member import MemberRefs  # only needed with the list
 
-    booted = wiring.booted
     wiring.spawn(
         SeatActor,
         # A restored member has only the initial entries, too, but also a snapshot.
@@ -265,6 +266,7 @@ def spawn_initial_root(wiring: Wiring, storage: StorageActors, cluster: ClusterA
 
 def spawn_maintenance(
     wiring: Wiring,
+    booted: BootstrappedServer,
     storage: StorageActors,
     cluster: ClusterActors,
     published: Future[None],
@@ -275,7 +277,7 @@ def spawn_maintenance(
     secured: Future[None],
 ) -> Address[ObserveDiskSpace]:
     """Spawn the background actors; return DiskSpaceActor, which provides the free space on the disk."""
-    config, booted, env = wiring.config, wiring.booted, wiring.env
+    config, env = wiring.config, wiring.env
     publisher = wiring.spawn(
         PublishActor,
         member=wiring.member_id,
@@ -290,7 +292,7 @@ def spawn_maintenance(
         raft=cluster.raft,
         published=published,
         disk_full_at_start=disk_full_at_start,
-        earlier_state=HasEarlierState(wiring.member_id, booted.raft.log.last, bool(env.root_password_hash)),
+        earlier_state=HasEarlierState(wiring.member_id, booted.last_index, bool(env.root_password_hash)),
         logger=env.log_of("boot"),
     )
     schedule = make_schedule(config, env.clock)

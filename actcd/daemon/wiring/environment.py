@@ -190,14 +190,18 @@ class Spawner:
 
 
 class Wiring(Spawner):
-    """Spawns the actors of one member, and provides their common settings."""
+    """Spawns the actors of one member, and provides their common settings.
+
+    It outlives the start, to spawn extensions. So it keeps no part of *booted* that an actor owns.
+    """
 
     def __init__(self, config: Config, booted: BootstrappedServer, env: Environment) -> None:
         super().__init__(env.host, env.ticker, shares_loop=config.own.dispatcher == "loop", placement=env.placement)
         self.config = config
-        self.booted = booted
         self.env = env
         self.member_id = MemberId(booted.metadata.node_id)
+        self.cluster_id = booted.metadata.cluster_id
+        self.is_restored = booted.is_restored
         self.election_timeout_s = config.member.election_timeout_ms / 1000.0
         self.request_timeout_s = request_timeout_s(self.election_timeout_s)
         """Time limit of the server for its own requests, as in etcd."""
@@ -205,7 +209,7 @@ class Wiring(Spawner):
 
     def headers(self) -> ResponseHeaders:
         """Return an encoder of response headers for one actor."""
-        return ResponseHeaders(self.booted.metadata.cluster_id, self.member_id)
+        return ResponseHeaders(self.cluster_id, self.member_id)
 
     def request_ids(self) -> RequestIds:
         """Return the request ids of one more actor that proposes entries."""

@@ -98,13 +98,13 @@ class ExtensionActors:
         return ExtensionSpec(
             ExtensionInfo(
                 name=extension.name,
-                origin=Origin(wiring.booted.metadata.cluster_id, restored_revision(wiring.config.member.data_dir)),
+                origin=Origin(wiring.cluster_id, restored_revision(wiring.config.member.data_dir)),
                 random=Random(env.random.getrandbits(64)),
                 directory=self.directory,
                 options=extension.options,
                 member_id=wiring.member_id,
                 member_name=wiring.config.member.name,
-                is_restored=wiring.booted.is_restored,
+                is_restored=wiring.is_restored,
                 logger=env.log.bind(extension=extension.name),
                 clock=env.clock,
                 later=env.ticker.after,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from concurrent.futures import Future
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.messages.apply import ObserveCluster
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.watch import WatchMessage
     from actcd.actors.runtime.address import Address
     from actcd.config.schema import Config
+    from actcd.core.expiry import Expiry
     from actcd.core.metrics import Sample
     from actcd.daemon.bootstrap.storage import BootstrappedServer
     from actcd.daemon.reload import ReloadNow
@@ -67,9 +69,9 @@ def assemble(
     """Spawn the member's actors, like etcd's `Server.Start`.  The supervisor starts *extensions* later, on request."""
     checks = make_checks(config, booted)  # reads the store, which then belongs to ApplyActor
     wiring = Wiring(config, booted, env)
-    storage = spawn_storage(wiring)
+    storage = spawn_storage(wiring, booted)
     storage.apply.tell(ObserveCluster(peer_names(env.log)))
-    cluster = spawn_cluster(wiring, storage)
+    cluster = spawn_cluster(wiring, booted, storage)
     published: Future[None] = Future()
     disk_full_at_start: Future[None] = Future()
     may_serve: Future[None] = Future()
@@ -78,14 +80,11 @@ def assemble(
         outcome.set_running_or_notify_cancel()
     secured = spawn_initial_root(wiring, storage, cluster)
     space = spawn_maintenance(
-        wiring, storage, cluster, published, disk_full_at_start, may_serve, revisions_agree, checks, secured
+        wiring, booted, storage, cluster, published, disk_full_at_start, may_serve, revisions_agree, checks, secured
     )
 
     refused = RefusalGauge()
-
-    def own_samples() -> list[Sample]:
-        return [*env.samples(), refused.sample(), *(sample for each in env.certificates() for sample in each.samples())]
-
+    own_samples = partial(_samples_without_actor, env.samples, refused, env.certificates)
     metrics = wiring.spawn(MetricsActor, own=own_samples, clock=env.clock)
     if env.certificates():
         wiring.spawn(
@@ -93,7 +92,7 @@ def assemble(
         )
     hosted = ExtensionHost(wiring)
     if env.seat is not None:
-        spawn_seat(wiring, storage, cluster, space, hosted, env.seat)
+        spawn_seat(wiring, booted, storage, cluster, space, hosted, env.seat)
     usage = wiring.spawn(
         UsageActor,
         limits=config.own.limits,
@@ -138,3 +137,9 @@ def assemble(
         booted.applier.store.backend.cancel_jobs,
         reloader,
     )
+
+
+def _samples_without_actor(
+    of_process: Callable[[], Sequence[Sample]], refused: RefusalGauge, certificates: Callable[[], tuple[Expiry, ...]]
+) -> list[Sample]:
+    return [*of_process(), refused.sample(), *(sample for each in certificates() for sample in each.samples())]

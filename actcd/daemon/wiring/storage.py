@@ -16,13 +16,17 @@ from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.storage.received_snapshot import discard_received, replace_store, snapshot_path
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from actcd.actors.messages.apply import ApplyMessage
     from actcd.actors.messages.wal import WalMessage
     from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.address import Address
+    from actcd.core.mvcc.backend import Backend
     from actcd.core.raft.messages import Snapshot
     from actcd.daemon.bootstrap.storage import BootstrappedServer
     from actcd.daemon.wiring.environment import Wiring
+    from actcd.files.filesystem import FileSystem
 
 
 class StorageActors(NamedTuple):
@@ -34,23 +38,26 @@ class StorageActors(NamedTuple):
     exporter: Address[Work]
 
 
-def take_snapshot(booted: BootstrappedServer, snapshot: Snapshot, progress: ReportProgress = ignore_progress) -> None:
-    """Replace the store by *snapshot*, whose file was received before."""
+def take_snapshot(
+    backend: Backend, folder: Path, fs: FileSystem, snapshot: Snapshot, progress: ReportProgress = ignore_progress
+) -> None:
+    """Replace the store by *snapshot*, whose file was received into *folder* before."""
     metadata = snapshot.metadata
-    received = snapshot_path(booted.snap_folder, metadata.index)
+    received = snapshot_path(folder, metadata.index)
     conf_state = encode_conf_state(metadata.conf_state)
     members = v2store.members_in(snapshot.data)
-    replace_store(received, booted.applier.store.backend, conf_state, members, booted.fs, progress)
+    replace_store(received, backend, conf_state, members, fs, progress)
 
 
-def spawn_storage(wiring: Wiring) -> StorageActors:
+def spawn_storage(wiring: Wiring, booted: BootstrappedServer) -> StorageActors:
     """Spawn WalActor, ApplyActor and their workers."""
-    config, booted, env = wiring.config, wiring.booted, wiring.env
+    config, env = wiring.config, wiring.env
     apply_logger = env.log_of("apply")
     clock_s = env.clock.monotonic_s
+    take = partial(take_snapshot, booted.applier.store.backend, booted.snap_folder, booted.fs)
 
     def install(snapshot: Snapshot) -> None:
-        take_snapshot(booted, snapshot, SnapshotProgress(snapshot.metadata.index, clock_s, apply_logger))
+        take(snapshot, SnapshotProgress(snapshot.metadata.index, clock_s, apply_logger))
 
     janitor = wiring.worker()
     wal = wiring.spawn(

@@ -44,7 +44,7 @@ def test_a_restart_uses_other_request_ids_though_the_date_is_the_same() -> None:
 
     def started(random: Random) -> Wiring:
         env: Any = SimpleNamespace(host=None, ticker=None, clock=FakeClock(), random=random, placement=None)
-        booted: Any = SimpleNamespace(metadata=SimpleNamespace(node_id=5, cluster_id=6))
+        booted: Any = SimpleNamespace(metadata=SimpleNamespace(node_id=5, cluster_id=6), is_restored=False)
         config: Any = SimpleNamespace(
             member=SimpleNamespace(election_timeout_ms=1000), own=SimpleNamespace(dispatcher="loop")
         )
@@ -62,12 +62,10 @@ def test_a_restart_uses_other_request_ids_though_the_date_is_the_same() -> None:
 class RecordedWiring(Wiring):
     """Keeps the arguments of each actor instead of starting it."""
 
-    def __init__(self, config):
-        raft = SimpleNamespace(log=SimpleNamespace(last_term=1), config=SimpleNamespace(election_ticks=8))
-        metadata = SimpleNamespace(node_id=5, cluster_id=6)
-        booted = SimpleNamespace(raft=raft, metadata=metadata, known=(), fs=None, snap_folder=None)
-        ticker, listeners = SimpleNamespace(after=None), Listeners((), ())
-        env = Environment(None, ticker, FakeClock(), listeners, DiskEnv(None), structlog.get_logger(), Random(1))
+    def __init__(self, config, booted):
+        ticker, listeners = SimpleNamespace(after=print), Listeners((), ())
+        host = SimpleNamespace(crashed=None)
+        env = Environment(host, ticker, FakeClock(), listeners, DiskEnv(None), structlog.get_logger(), Random(1))
         super().__init__(config, booted, env)
         self.arguments = {}
 
@@ -79,8 +77,11 @@ class RecordedWiring(Wiring):
 def test_timeouts_in_milliseconds_reach_the_actors_in_seconds(tmp_path):
     path = tmp_path / "actcd.yaml"
     path.write_text("heartbeat-interval: 250\nelection-timeout: 2000\n")
-    wiring = RecordedWiring(load_file(str(path), THIS_MACHINE).config)
-    spawn_cluster(wiring, StorageActors(*[FakeMailbox() for _ in StorageActors._fields]))
+    raft = SimpleNamespace(log=SimpleNamespace(last_term=1), config=SimpleNamespace(election_ticks=8))
+    metadata = SimpleNamespace(node_id=5, cluster_id=6)
+    booted = SimpleNamespace(raft=raft, metadata=metadata, known=(), fs=None, snap_folder=tmp_path, is_restored=False)
+    wiring = RecordedWiring(load_file(str(path), THIS_MACHINE).config, booted)
+    spawn_cluster(wiring, booted, StorageActors(*[FakeMailbox() for _ in StorageActors._fields]))
     seconds = {
         f"{actor}.{name}": value
         for actor, arguments in wiring.arguments.items()

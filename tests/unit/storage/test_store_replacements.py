@@ -208,7 +208,7 @@ def install(member: Path, scratch: Path) -> Case:
         node = started(member)
         receive(member / "member" / "snap", snapshot.metadata.index, scratch)
         note(node, snapshot)
-        take_snapshot(node, snapshot)
+        take_snapshot(node.applier.store.backend, node.snap_folder, node.fs, snapshot)
         node.applier.store.backend.close()
 
     return Case(member, run, found, OLD, NEW)
