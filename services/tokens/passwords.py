@@ -12,6 +12,7 @@ from __future__ import annotations
 import base64
 import hmac
 import re
+from threading import Lock
 from typing import TYPE_CHECKING
 
 import bcrypt
@@ -38,7 +39,7 @@ _NAME_LENGTH_MAX = 128
 
 
 class Passwords:
-    """The password functions of a listener.  Its methods can be called on any thread."""
+    """The password functions of a member.  All listeners and their workers call them, on any thread."""
 
     def __init__(self, cost: int, characters_min: int, random_bytes: Callable[[int], bytes], log: BoundLogger) -> None:
         """Hashing takes 2 ** *cost* rounds.  New passwords need at least *characters_min* characters."""
@@ -47,6 +48,8 @@ class Passwords:
         self._characters_min = characters_min
         self._key = random_bytes(_KEY_BYTES)
         self._right: dict[bytes, bytes] = {}
+        self._changing = Lock()
+        """Held while `_right` changes.  A look-up needs no lock."""
 
     @property
     def takes_empty(self) -> bool:
@@ -86,10 +89,14 @@ class Passwords:
         except ValueError:
             return False
         if right:
-            while len(self._right) >= REMEMBERED_MAX:
-                self._right.pop(next(iter(self._right)), None)
-            self._right[hashed] = self._digest(password)
+            self._remember(hashed, self._digest(password))
         return right
+
+    def _remember(self, hashed: bytes, digest: bytes) -> None:
+        with self._changing:
+            self._right[hashed] = digest
+            if len(self._right) > REMEMBERED_MAX:
+                del self._right[next(iter(self._right))]
 
     def is_known_right(self, password: str, hashed: bytes) -> bool:
         """Return whether is_right has confirmed this password before.  Fast.  If False, is_right has to be called."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 from random import SystemRandom
+from threading import Thread
 from typing import TYPE_CHECKING
 
 import pytest
@@ -127,6 +128,27 @@ def test_a_correct_password_is_remembered() -> None:
     assert passwords.is_known_right("p", hashed)
     assert not passwords.is_known_right("q", hashed)
     assert not passwords.is_known_right("p", again)
+
+
+def test_threads_evict_remembered_passwords_one_after_the_other(monkeypatch):
+    """A second thread remembers a password while the first one has begun to look for the oldest."""
+    monkeypatch.setattr("actcd.services.tokens.passwords.REMEMBERED_MAX", 1)
+    passwords = Passwords(4, 1, bytes, structlog.get_logger())
+    oldest, first, second = (base64.b64decode(passwords.hash("p")) for _ in range(3))
+    other = Thread(target=passwords.is_right, args=("p", second))
+
+    class Interrupted(dict):
+        def __iter__(self):
+            begun = super().__iter__()
+            if other.ident is None:
+                other.start()
+                other.join(0.2)  # it must wait, so this times out
+            return begun
+
+    passwords._right = Interrupted({oldest: b""})
+    assert passwords.is_right("p", first)
+    other.join()
+    assert [passwords.is_known_right("p", hashed) for hashed in (oldest, first, second)] == [False, False, True]
 
 
 def test_hashes_of_other_servers() -> None:
