@@ -19,26 +19,37 @@ if TYPE_CHECKING:
 
 DESCRIPTORS = Path("/proc/self/fd")
 _NAME: Final = "grpcio"
+_ONLY_PATH: Final[int] = getattr(os, "O_PATH", 0)
+"""Opens any kind of file, without access to its content.  Only Linux has this flag, and the folder DESCRIPTORS."""
 
 
 class PrivateAddress:
     """Calls *bind* with an address below the folder *parent*.  Raises OSError, also if *bind* returns 0."""
 
     def __init__(self, parent: Path, bind: Callable[[bytes], int]) -> None:
-        self._is_hidden = DESCRIPTORS.is_dir()
-        with ExitStack() as kept, ExitStack() as temporary:
-            folder = (temporary if self._is_hidden else kept).enter_context(unfinished_folder(parent))
-            self._path = self._opened(folder, kept) / _NAME  # a socket's path has at most about 100 bytes
-            if not bind(b"unix:%b" % bytes(self._path)):
-                raise OSError(f"cannot bind a socket in {parent}")
-            self._path = self._opened(self._path, kept)
-            self.close = kept.pop_all().close
+        self._kept = ExitStack()
+        """The folder, or else the descriptor that leads to the socket."""
+        try:
+            if DESCRIPTORS.is_dir():
+                self._path = self._bind_hidden(parent, bind)
+            else:
+                self._path = _bind_in(self._kept.enter_context(unfinished_folder(parent)), bind, parent)
+        except BaseException:
+            self.close()
+            raise
 
-    def _opened(self, path: Path, kept: ExitStack) -> Path:
-        if not self._is_hidden:
-            return path
-        descriptor = os.open(path, vars(os)["O_PATH"])  # only Linux has it
-        kept.callback(os.close, descriptor)
+    def close(self) -> None:
+        self._kept.close()
+
+    def _bind_hidden(self, parent: Path, bind: Callable[[bytes], int]) -> Path:
+        with unfinished_folder(parent) as folder:
+            short_folder = self._through_descriptor(folder)  # a socket's path has at most about 100 bytes
+            return self._through_descriptor(_bind_in(short_folder, bind, parent))
+
+    def _through_descriptor(self, path: Path) -> Path:
+        """Return a path that leads to *path*, even after that is removed."""
+        descriptor = os.open(path, _ONLY_PATH)
+        self._kept.callback(os.close, descriptor)
         return DESCRIPTORS / str(descriptor)
 
     def connect(self) -> socket.socket:
@@ -49,3 +60,10 @@ class PrivateAddress:
             made.connect(str(self._path))
             failed.pop_all()
         return made
+
+
+def _bind_in(folder: Path, bind: Callable[[bytes], int], parent: Path) -> Path:
+    path = folder / _NAME
+    if not bind(b"unix:%b" % bytes(path)):
+        raise OSError(f"cannot bind a socket in {parent}")
+    return path

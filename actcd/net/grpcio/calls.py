@@ -1,18 +1,16 @@
 """Adapts grpcio's calls to the interfaces of net/rpc.py.
 
 One object per call.  It starts batches of operations, and its methods are their tags.
-
-The responses of streams, and large ones of unary calls, pass through grpcio in *envelopes*: messages whose contents
-together form the body of the response.  The relay removes the prefix that grpcio gives to each envelope.
 """
 
 from __future__ import annotations
 
-from collections import deque
+from collections import OrderedDict, deque
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.net import supervision
+from actcd.net.grpcio.envelopes import ENVELOPE_BYTES, Envelopes
 from actcd.net.grpcio.internals import (
     receive_close,
     receive_message,
@@ -20,7 +18,6 @@ from actcd.net.grpcio.internals import (
     send_message,
     send_status,
 )
-from actcd.net.http2.grpc_framing import MESSAGE_PREFIX
 from actcd.net.http2.grpc_unary import DEADLINE, NO_MESSAGE
 from actcd.net.http2.lifecycle import CANCELED
 from actcd.net.http2.writer import COUNTED_BYTES_MAX
@@ -31,15 +28,15 @@ if TYPE_CHECKING:
 
     from actcd.net.grpcio.completions import Completions
     from actcd.net.grpcio.internals import BatchOperationEvent, Call
+    from actcd.net.grpcio.relay import Relay
     from actcd.net.grpcio.relayed_stream import RelayedStream
     from actcd.net.rpc import Routes, StreamMethod, UnaryMethod
 
+    Lane = tuple[Relay, str]
+    """A connection and a method."""
+
 WRITES_A_TURN: Final = 32
 """Streams that write in one turn.  The others collect messages meanwhile; more writes would delay new calls."""
-ENVELOPE_BYTES: Final = 64 << 10
-ENVELOPES_MAX: Final = 16
-"""A larger write is cut into envelopes, because grpcio keeps a second copy of each.  They grow rather than exceed this
-number, because each takes turns of the loop."""
 UNCUT_BYTES_MAX: Final = 4 << 20
 """Unary responses pass whole, which is faster, while their connection has no more than this queued."""
 
@@ -51,29 +48,44 @@ class ListenerState:
         self.events = events
         self.routes = routes
         self.message_bytes_max = message_bytes_max
-        self._writers: deque[GrpcioStream] = deque()
+        self._writers: OrderedDict[Lane, deque[GrpcioStream]] = OrderedDict()
+        """The lanes alternate, so that a renewal does not wait for all the events of a client with many watches."""
 
-    def write_soon(self, stream: GrpcioStream) -> None:
+    def write_soon(self, lane: Lane, stream: GrpcioStream) -> None:
         if not self._writers:
             self.events.loop.call_soon(self._write_some)
-        self._writers.append(stream)
+        streams = self._writers.get(lane)
+        if streams is None:
+            streams = self._writers[lane] = deque()
+        streams.append(stream)
 
     def _write_some(self) -> None:
-        for _ in range(min(len(self._writers), WRITES_A_TURN)):
-            stream = self._writers.popleft()
-            supervision.run(stream.crash, stream.write_now)
+        chosen: list[GrpcioStream] = []
+        while self._writers and len(chosen) < WRITES_A_TURN:
+            lane, streams = self._writers.popitem(last=False)
+            chosen.append(streams.popleft())
+            if streams:
+                self._writers[lane] = streams
         if self._writers:
             self.events.loop.call_soon(self._write_some)
+        for stream in chosen:
+            supervision.run(stream.crash, stream.write_now)
 
 
 class GrpcioCall:
     """Caller, metadata, deadline and end of a call: the common part of unary and streaming calls."""
 
     def __init__(self, call: Call, stream: RelayedStream, shared: ListenerState) -> None:
-        self.method, self.metadata, self.tally = stream.request.path, stream.request.metadata(), stream.request.tally
+        self.method = stream.request.path
+        self.metadata = stream.request.metadata()
+        self.tally = stream.request.tally
         self.peer, self.common_name = stream.relay.caller
         self.deadline_s = stream.deadline_s
-        self.done = self._is_followed = self._has_headers = False
+        self.done = False
+        self._is_followed = False
+        """Whether grpcio will report the end of the call."""
+        self._has_headers = False
+        """Whether the headers of the response were sent."""
         self._relay = stream.relay
         self._stream = stream
         self._call: Call | None = call
@@ -95,19 +107,6 @@ class GrpcioCall:
     def _send(self, operation: object, then: Callable[[BatchOperationEvent], None]) -> None:
         self._start((operation,) if self._has_headers else (send_headers(None, 0), operation), then)
         self._has_headers = True
-
-    def _send_envelopes(self, data: bytes, prefix: bytes = b"", at: int = 0) -> None:
-        """Send *prefix*, and *data* from *at* on.  Then call `_written`."""
-        end = at + max(ENVELOPE_BYTES, len(data) // ENVELOPES_MAX + 1)
-        operation = send_message(prefix + data[at:end], 0)
-        self._send(operation, self._written if end >= len(data) else partial(self._send_rest, data, end))
-
-    def _send_rest(self, data: bytes, at: int, event: BatchOperationEvent) -> None:
-        if event.success:
-            self._send_envelopes(data, at=at)
-
-    def _written(self, event: BatchOperationEvent) -> None:
-        raise NotImplementedError
 
     def _end(self, status: Status) -> bool:
         """Mark the call as ended; return whether this is its first end."""
@@ -181,11 +180,19 @@ class GrpcioUnary(GrpcioCall):
             else:
                 self._stream.has_envelopes = True
                 self.follow()
-                self._send_envelopes(message, MESSAGE_PREFIX.pack(0, len(message)))
+                unsent = Envelopes()
+                unsent.add([message], len(message))
+                self._send_next(unsent)
 
-    def _written(self, event: BatchOperationEvent) -> None:
-        if event.success:
+    def _send_next(self, unsent: Envelopes) -> None:
+        if unsent.size_bytes:
+            self._send(send_message(unsent.take(), 0), partial(self._written, unsent))
+        else:
             self._send(_status(OK), ignore)
+
+    def _written(self, unsent: Envelopes, event: BatchOperationEvent) -> None:
+        if event.success:
+            self._send_next(unsent)
 
     def fail(self, status: Status) -> None:
         if self._end(status):
@@ -218,21 +225,21 @@ class GrpcioUnary(GrpcioCall):
 class GrpcioStream(GrpcioCall):
     """A streaming call in flight.  grpcio allows one read and one write at a time.
 
-    A write is expensive, so it takes all waiting messages, each with its prefix.
+    A write is expensive, so it takes as many waiting messages as fit into an envelope.
     """
 
-    unsent_bytes = 0
     _final = CANCELED
     _is_paused = False
     _is_writing = False
     _writing_bytes = 0
+    """The size of the envelope that grpcio is sending."""
     _held: BatchOperationEvent | None = None
     """The read that has completed during a pause."""
 
     def serve(self, open_handler: StreamMethod) -> None:
         """Open the service's handler, and begin to read."""
         self._handler: StreamHandler = ClosedStreamHandler()
-        self._queue: list[bytes] = []
+        self._unsent = Envelopes()
         self.tally.started += 1
         self.follow()
         self._start((receive_message(0),), self._received)
@@ -241,13 +248,20 @@ class GrpcioStream(GrpcioCall):
     def _open(self, open_handler: StreamMethod) -> None:
         self._handler = open_handler(self)
 
+    @property
+    def unsent_bytes(self) -> int:
+        return self._unsent.size_bytes + self._writing_bytes
+
     def send(self, message: bytes) -> None:
+        self.send_pieces([message])
+
+    def send_pieces(self, pieces: list[bytes]) -> None:
+        """Queue the message that consists of *pieces*, without a copy."""
         if not self.done:
-            self._queue.append(MESSAGE_PREFIX.pack(0, len(message)))
-            self._queue.append(message)
+            size_bytes = sum([len(piece) for piece in pieces])
+            self._unsent.add(pieces, size_bytes)
             self.tally.sent += 1
-            self.tally.sent_bytes += len(message)
-            self.unsent_bytes += len(message)
+            self.tally.sent_bytes += size_bytes
             self._write()
 
     def finish(self, status: Status = OK) -> None:
@@ -285,13 +299,14 @@ class GrpcioStream(GrpcioCall):
     def _write(self) -> None:
         if not self._is_writing:
             self._is_writing = True
-            self._shared.write_soon(self)
+            self._shared.write_soon((self._relay, self.method), self)
 
     def write_now(self) -> None:
-        """Send the waiting messages, or else the status."""
-        queue, self._queue, self._writing_bytes = self._queue, [], self.unsent_bytes
-        if queue:
-            self._send_envelopes(b"".join(queue))
+        """Send the next envelope, or else the status."""
+        if self._unsent.size_bytes:
+            contents = self._unsent.take()
+            self._writing_bytes = len(contents)
+            self._send(send_message(contents, 0), self._written)
         else:
             self._send(_status(self._final), ignore)
 
@@ -299,8 +314,8 @@ class GrpcioStream(GrpcioCall):
         if self._call is None or not event.success:
             return
         self._is_writing = False
-        self.unsent_bytes -= self._writing_bytes
-        if self._queue or self.done:
+        self._writing_bytes = 0
+        if self._unsent.size_bytes or self.done:
             self._write()
         else:
             supervision.run(self.crash, self._handler.on_drained)
@@ -309,7 +324,7 @@ class GrpcioStream(GrpcioCall):
         super()._closed(_event)
         status = self._final if self.done and not self.unsent_bytes else self._why_left()
         self._end(status)
-        self._queue.clear()
+        self._unsent.clear()
         self._held = None
         handler, self._handler = self._handler, ClosedStreamHandler()  # the handler refers to this call
         supervision.run(self.crash, handler.on_closed, status)

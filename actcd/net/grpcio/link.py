@@ -7,7 +7,7 @@ No client can end the link, because it chooses only the bytes within DATA frames
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
+from collections import OrderedDict, deque
 from typing import TYPE_CHECKING, Final
 
 from actcd.net import supervision
@@ -25,7 +25,15 @@ if TYPE_CHECKING:
 
 WINDOW_BYTES: Final = 1 << 20
 """The link's window in each direction.  It is small, because a short call waits behind that many bytes."""
+RESETS_A_TURN: Final = 16
+"""Streams that are cancelled in one turn.  All calls wait behind the events that resets cause in grpcio's queue."""
+RESET_TURNS: Final = 1000
+"""A turn also sends one in this many of the waiting resets, so that they cannot accumulate without a bound."""
 BROKEN: Final = Status(Code.UNAVAILABLE, "grpcio has ended the call")
+
+_HEADER_BYTES: Final = frames.FRAME_HEADER.size
+_GOAWAY_TEXT_AT: Final = 8
+"""The text of a GOAWAY frame follows a stream id and an error code."""
 
 _pack: Final = frames.FRAME_HEADER.pack
 _unpack: Final = frames.FRAME_HEADER.unpack_from
@@ -42,12 +50,27 @@ class Link:
         self._pending: OrderedDict[Relay, dict[RelayedStream, None]] = OrderedDict()
         """The streams with input to send.  Their connections alternate, and so do the streams of each."""
         self._next_id = 1
-        self._window = self._initial_window = frames.WINDOW_BYTES_DEFAULT
+        self._window = frames.WINDOW_BYTES_DEFAULT
+        """The bytes of requests that grpcio accepts now, on all streams together."""
+        self._initial_window = frames.WINDOW_BYTES_DEFAULT
+        """The same for each new stream."""
         self._ungranted_bytes = 0
+        """The bytes of responses since the last window update to grpcio."""
         self._out: list[bytes] = []
-        self._rest = self._block = b""
-        """The start of a frame, and of a header block."""
-        self._block_is_last = self._is_scheduled = self._is_full = self.is_closed = False
+        """The frames for the next write."""
+        self._resets: deque[bytes] = deque()
+        """The frames that cancel streaming calls, of which each write takes only some."""
+        self._rest = b""
+        """The start of a frame whose end has not arrived."""
+        self._block = b""
+        """The start of a header block that continues in further frames."""
+        self._block_is_last = False
+        """Whether that block ends its stream."""
+        self._is_scheduled = False
+        """Whether `flush` will be called."""
+        self._is_full = False
+        """Whether the socket has refused a part of the last write."""
+        self.is_closed = False
         # Without HPACK's table, grpcio's header blocks are valid on any client's connection.
         settings = {frames.SETTINGS_HEADER_TABLE_SIZE: 0, frames.SETTINGS_INITIAL_WINDOW_SIZE: RESPONSE_WINDOW_BYTES}
         self.send(frames.PREFACE + frames.settings_frame(settings))
@@ -60,7 +83,8 @@ class Link:
         return not self.is_closed and self._next_id <= frames.STREAM_ID_MAX
 
     def add(self, stream: RelayedStream) -> None:
-        stream.link, stream.link_id = self, self._next_id
+        stream.link = self
+        stream.link_id = self._next_id
         self._next_id += 2
         self._streams[stream.link_id] = stream
         block = encode_literal(b":authority", stream.number) + _block_of(stream.request)
@@ -80,6 +104,7 @@ class Link:
             self._loop.remove_writer(self._socket)
             self._socket.close()
             self._pending.clear()
+            self._resets.clear()
             for stream in list(self._streams.values()):
                 stream.abort(BROKEN)
 
@@ -87,6 +112,15 @@ class Link:
 
     def send(self, frame: bytes) -> None:
         self._out.append(frame)
+        self._schedule()
+
+    def reset(self, stream: RelayedStream) -> None:
+        """Cancel the call in grpcio.  A unary call's reset does not wait, because it may still save its work."""
+        frame = frames.reset_frame(stream.link_id, frames.ErrorCode.CANCEL)
+        if stream.request.unary is None:
+            self._resets.append(frame)
+        else:
+            self._out.append(frame)
         self._schedule()
 
     def enqueue(self, stream: RelayedStream) -> None:
@@ -118,9 +152,11 @@ class Link:
                 streams[stream] = None
             if streams:
                 self._pending[relay] = streams
+        for _ in range(min(len(self._resets), RESETS_A_TURN + len(self._resets) // RESET_TURNS)):
+            self._out.append(self._resets.popleft())
         if self._out:
             self._write(b"".join(self._out))
-        if self._pending and self._window:
+        if self._resets or (self._pending and self._window):
             self._schedule()
 
     def _write(self, data: bytes) -> None:
@@ -151,8 +187,10 @@ class Link:
 
     def _read(self) -> None:
         buffer = self._server.hurried_buffer
+        rest_bytes = len(self._rest)
+        buffer[:rest_bytes] = self._rest
         try:
-            size_bytes = self._socket.recv_into(buffer)
+            size_bytes = self._socket.recv_into(buffer[rest_bytes:])
         except BlockingIOError:
             return
         except OSError:
@@ -160,24 +198,31 @@ class Link:
         if not size_bytes:
             self._fail("the link is closed")
             return
-        data, at = self._rest + bytes(buffer[:size_bytes]), 0
-        head: int
-        stream_id: int
-        while at + 9 <= len(data):
-            head, flags, stream_id = _unpack(data, at)
-            end = at + 9 + (head >> 8)
-            if end > len(data):
-                break
-            if stream_id:
-                self._stream_frame(head & 0xFF, flags, self._streams.get(stream_id), data[at + 9 : end])
-            else:
-                self._link_frame(head & 0xFF, flags, data[at + 9 : end])
-            at = end
-        self._rest = data[at:]
+        self._rest = self._take_frames(buffer[: rest_bytes + size_bytes])
         if self._ungranted_bytes >= WINDOW_BYTES // 4:
             self.send(frames.window_update_frame(0, self._ungranted_bytes))
             self._ungranted_bytes = 0
         self._server.flush_alone()
+
+    def _take_frames(self, data: memoryview) -> bytes:
+        """Handle the complete frames in *data*, and return the rest.  Each payload is copied once."""
+        size_bytes = len(data)
+        at = 0
+        head: int
+        stream_id: int
+        while at + _HEADER_BYTES <= size_bytes:
+            head, flags, stream_id = _unpack(data, at)
+            kind = head & 0xFF
+            end = at + _HEADER_BYTES + (head >> 8)
+            if end > size_bytes:
+                break
+            payload = bytes(data[at + _HEADER_BYTES : end])
+            if stream_id:
+                self._stream_frame(kind, flags, self._streams.get(stream_id), payload)
+            else:
+                self._link_frame(kind, flags, payload)
+            at = end
+        return bytes(data[at:])
 
     def _stream_frame(self, kind: int, flags: int, stream: RelayedStream | None, payload: bytes) -> None:
         if kind == frames.DATA:
@@ -193,7 +238,8 @@ class Link:
             stream.abort(BROKEN)
         elif kind in (frames.HEADERS, frames.CONTINUATION):
             if kind == frames.HEADERS:
-                self._block, self._block_is_last = b"", bool(flags & frames.END_STREAM)
+                self._block = b""
+                self._block_is_last = bool(flags & frames.END_STREAM)
             self._block += payload
             if flags & frames.END_HEADERS:
                 stream.pass_headers(self._block, self._block_is_last)
@@ -206,7 +252,7 @@ class Link:
         elif kind == frames.PING:
             self.send(frames.frame(frames.PING, frames.ACK, 0, payload))
         elif kind == frames.GOAWAY:
-            self._fail(payload[8:].decode(errors="replace"))
+            self._fail(payload[_GOAWAY_TEXT_AT:].decode(errors="replace"))
         elif kind == frames.SETTINGS and not flags & frames.ACK:
             settings = dict(frames.parse_settings(payload))
             self._initial_window = settings.get(frames.SETTINGS_INITIAL_WINDOW_SIZE, self._initial_window)
@@ -218,8 +264,13 @@ class Link:
 def _block_of(request: Request) -> bytes:
     """Return the fields that grpcio needs.  Services take the metadata from *request* itself."""
     if not request.relayed_block:
-        fields = {":method": "POST", ":scheme": "http", ":path": request.path, "content-type": "application/grpc"}
-        fields["te"] = "trailers"
+        fields = {
+            ":method": "POST",
+            ":scheme": "http",
+            ":path": request.path,
+            "content-type": "application/grpc",
+            "te": "trailers",
+        }
         if request.encoding != "identity":
             fields["grpc-encoding"] = request.encoding
         request.relayed_block = b"".join(

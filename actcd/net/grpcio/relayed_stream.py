@@ -25,11 +25,16 @@ SERVICE_S: Final = 0.1
 """A waiting call with less time left, and less than half of its timeout, is left to expire.  Otherwise an overloaded
 member would work only for calls that are about to expire."""
 
+_PREFIX_BYTES: Final = MESSAGE_PREFIX.size
+_COMPRESSED: Final = 1
+"""The highest valid flag, which is the first byte of a message's prefix."""
+
 
 class RelayedStream(Http2Stream):
     def __init__(self, relay: Relay, stream_id: int, request: Request, timeout_s: float, ended: bool) -> None:
         """*timeout_s* is 0 for a call without a deadline."""
-        self.connection = self.relay = relay
+        self.connection = relay
+        self.relay = relay
         self.stream_id = stream_id
         self.request = request
         self.remote_open = not ended
@@ -44,13 +49,22 @@ class RelayedStream(Http2Stream):
         self.link_window_delta = 0
         """The window for the request, minus the link's initial one."""
         self.has_envelopes = request.unary is None
+        """Whether the response arrives in envelopes (envelopes.py)."""
         self._timeout_s = timeout_s
         self._input: list[bytes] = []
-        self._prefix = self._envelope_prefix = b""
-        self._message_bytes_left = self._envelope_bytes_left = 0
-        """For requests and for envelopes: the start of a prefix, and the bytes before the next prefix."""
+        """The payloads of the request that grpcio has not got yet."""
+        self._prefix = b""
+        """The start of a request's prefix whose end has not arrived."""
+        self._message_bytes_left = 0
+        """The bytes of the request before its next prefix."""
+        self._envelope_prefix = b""
+        """The start of an envelope's prefix whose end has not arrived."""
+        self._envelope_bytes_left = 0
+        """The bytes of the response before the next envelope."""
         self._owes_end = ended
+        """Whether the client has ended its request, and grpcio has not been notified."""
         self._ungranted_bytes = 0
+        """The bytes of the response since the last window update to grpcio."""
         if request.unary is None:
             self.counted_bytes_max = 0
         if self.deadline_s is not None:
@@ -74,13 +88,15 @@ class RelayedStream(Http2Stream):
 
     def _check_prefixes(self, payload: bytes) -> bool:
         """Abort the call and return False if a message has an unknown flag.  grpcio would deliver it as empty."""
-        data, at = self._prefix + payload if self._prefix else payload, self._message_bytes_left
-        while at + 5 <= len(data) and data[at] <= 1:
-            at += 5 + MESSAGE_PREFIX.unpack_from(data, at)[1]
-        if at < len(data) and data[at] > 1:
+        data = self._prefix + payload if self._prefix else payload
+        at = self._message_bytes_left
+        while at + _PREFIX_BYTES <= len(data) and data[at] <= _COMPRESSED:
+            at += _PREFIX_BYTES + _size_in_prefix(data, at)
+        if at < len(data) and data[at] > _COMPRESSED:
             self.abort(Status(Code.INTERNAL, f"grpc: received unexpected payload format {data[at]}"))
             return False
-        self._prefix, self._message_bytes_left = data[at:], max(at - len(data), 0)
+        self._prefix = data[at:]
+        self._message_bytes_left = max(at - len(data), 0)
         return True
 
     def upload(self) -> tuple[int, int]:
@@ -116,25 +132,26 @@ class RelayedStream(Http2Stream):
     def pass_data(self, payload: bytes) -> None:
         self._ungranted_bytes += len(payload)
         if self.has_envelopes:
-            self._send_contents(self._envelope_prefix + payload)
+            self._send_contents(self._envelope_prefix + payload if self._envelope_prefix else payload)
         else:
             self.send_data(payload)
         if not self.unsent_bytes:
             self.drained()
 
     def _send_contents(self, data: bytes) -> None:
-        """Send *data* without the prefixes of envelopes (calls.py)."""
+        """Send *data* without the prefixes of envelopes."""
         at = 0
         while True:
-            if size_bytes := min(self._envelope_bytes_left, len(data) - at):
+            size_bytes = min(self._envelope_bytes_left, len(data) - at)
+            if size_bytes:
                 self.send_data(data[at : at + size_bytes])
                 self._envelope_bytes_left -= size_bytes
                 at += size_bytes
-            if at + 5 > len(data):
+            if at + _PREFIX_BYTES > len(data):
                 self._envelope_prefix = data[at:]
                 return
-            self._envelope_bytes_left = MESSAGE_PREFIX.unpack_from(data, at)[1]
-            at += 5
+            self._envelope_bytes_left = _size_in_prefix(data, at)
+            at += _PREFIX_BYTES
 
     def drained(self) -> None:
         if self.link is not None and self._ungranted_bytes >= RESPONSE_WINDOW_BYTES // 2:
@@ -158,7 +175,7 @@ class RelayedStream(Http2Stream):
         if self.done:
             return
         if self.link is not None:
-            self.link.send(frames.reset_frame(self.link_id, frames.ErrorCode.CANCEL))
+            self.link.reset(self)
         if self.call is None:
             self.relay.withdraw(self)
             self.request.tally.started += 1
@@ -177,4 +194,11 @@ class RelayedStream(Http2Stream):
             self.relay.admission.end(self.number)
         else:
             self.call.follow()
-        self.bucket = self.link = self.call = None
+        self.bucket = None
+        self.link = None
+        self.call = None
+
+
+def _size_in_prefix(data: bytes, at: int) -> int:
+    size_bytes: int = MESSAGE_PREFIX.unpack_from(data, at)[1]
+    return size_bytes
