@@ -13,7 +13,8 @@ import pytest
 
 from actcd.daemon.embed import StartError
 from actcd.net.grpcio.admission import Admission
-from actcd.net.grpcio.link import Link
+from actcd.net.grpcio.calls import GrpcioStream, ListenerState
+from actcd.net.grpcio.link import RESETS_A_TURN, Link
 from actcd.net.grpcio.relayed_stream import RESPONSE_WINDOW_BYTES, RelayedStream
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import DATA, END_STREAM, HEADERS, ErrorCode, frame
@@ -268,6 +269,37 @@ def test_the_uploads_of_one_connection_share_its_part_of_the_link(engine, caller
         engine.loop.call_soon_threadsafe(links(engine)[0].flush)
         eventually(lambda: len(sizes) == 51)
         assert sizes[:3] == [50, 1, 50]
+
+
+@pytest.mark.parametrize(("is_same_connection", "method"), [(False, "Open"), (True, "Bidi")])
+def test_the_response_of_another_connection_or_method_overtakes_a_crowd_of_streams(
+    engine, caller, monkeypatch, is_same_connection, method
+):
+    waiting = engine.listener._grpcio._shared
+    with closing(Caller(engine)) as other:
+        with monkeypatch.context() as patch:
+            patch.setattr(ListenerState, "_write_some", lambda _: None)
+            for _ in range(200):
+                caller.call("Open", b"event")
+            eventually(lambda: sum(map(len, list(waiting._writers.values()))) == 200)
+            (caller if is_same_connection else other).call(method, b"x")
+            eventually(lambda: sum(map(len, list(waiting._writers.values()))) == 201)
+        sizes = []
+        monkeypatch.setattr(GrpcioStream, "write_now", lambda stream: sizes.append(stream.unsent_bytes - 5))
+        engine.loop.call_soon_threadsafe(waiting._write_some)
+        eventually(lambda: len(sizes) == 201)
+    assert sizes[:3] == [5, 1, 5]
+
+
+def test_the_streams_of_a_client_that_leaves_are_all_cancelled_but_only_some_in_each_write(engine, monkeypatch):
+    reset_bytes = len(frames.reset_frame(1, ErrorCode.CANCEL))
+    sizes, write = [], Link._write
+    with closing(Caller(engine)) as leaving:
+        for _ in range(200):
+            leaving.wait(DATA, leaving.call("Open"))
+        monkeypatch.setattr(Link, "_write", lambda link, data: (sizes.append(len(data)), write(link, data)))
+    eventually(lambda: engine.service.ends.qsize() == 200 and is_idle(engine))
+    assert max(sizes) < 2 * RESETS_A_TURN * reset_bytes
 
 
 @pytest.mark.parametrize("piece_bytes", [1, 3, 7])

@@ -12,6 +12,7 @@ import pytest
 
 from actcd import Client, Node
 from actcd.net.ports import reserve_port
+from tests.e2e.process.arrivals import needs_sources
 from tests.e2e.process.sharing import Inspector, shared
 from tests.e2e.seats import PATIENCE_S, Seats
 from tests.support.pki import Authority
@@ -128,6 +129,7 @@ def test_the_actors_of_a_member_with_all_features_share_only_the_listed_objects(
     assert found["owners"] == OWNERS
 
 
+@needs_sources
 def test_two_nodes_in_one_program_share_only_the_file_system():
     def actors_of(node):
         return [vars(ref._actor_weakref()) for ref in node._host._refs]
