@@ -63,9 +63,8 @@ def test_new_certificates_of_an_authority_do_not_load_the_key_again(tls, authori
 
 
 @pytest.mark.extended
-def test_a_certificate_that_expires_between_two_handshakes_is_rejected(tls, authority, monkeypatch):
-    monkeypatch.setattr("tests.support.pki.DAY", timedelta(seconds=5))
-    client = client_of(authority, authority.issue("brief"), VERSIONS[1])
+def test_a_certificate_that_expires_between_two_handshakes_is_rejected(tls, authority):
+    client = client_of(authority, authority.issue("brief", left=timedelta(seconds=5)), VERSIONS[1])
     Connection(tls).shake_hands(client)
     time.sleep(6)
     with pytest.raises(ssl.SSLError, match="expired"):
