@@ -14,6 +14,8 @@ from tools.bench.report import number
 IN_CLUSTER: Final = "3 members"
 FLOORS: Final = {cloud.FLOOR.format(sync_ms): sync_ms for sync_ms in cloud.SYNCS_MS}
 """Figures of the machine, not of a server."""
+OWN_TABLES: Final = ("connections", "restores", "lists")
+"""Rows that each have a table of their own."""
 
 
 class Topic(NamedTuple):
@@ -22,9 +24,32 @@ class Topic(NamedTuple):
     pattern: str
     title: str
     reason: str = ""
+    quoted: str = ""
+    """A pattern for the figures whose lead stands for the topic, if the others measure only a part of the work."""
 
 
 TOPICS: Final = (
+    Topic(
+        "a restore of",
+        "a restore with its first start",
+        "actcd starts Python twice, and converts the snapshot to its own files. The command alone is further behind.",
+        quoted="first start",
+    ),
+    Topic(
+        "^count of",
+        "counts at old revisions",
+        "The first read at a revision undoes all creations and deletions since then, in a copy of the index.",
+    ),
+    Topic(
+        "^keys_only",
+        "lists of keys with large values",
+        "etcd answers from its index. actcd reads each record that has changed since the last list.",
+    ),
+    Topic(
+        "a connection with", "TLS handshakes", "actcd verifies a client's chain in Python, and OpenSSL checks it again."
+    ),
+    Topic("the command get", "short commands", "Most of their time is the start of Python and its imports."),
+    Topic("^CPU time of /", "probes and scrapes", "Each opens a connection, whose fixed costs are higher in Python."),
     Topic(
         "delete all|revoke",
         "deleting many keys at once",
@@ -70,7 +95,8 @@ def _losses(figures: Iterable[Figure]) -> Mapping[Topic, Sequence[Figure]]:
         if figure.winner == "etcd":
             known = (topic for topic in TOPICS if re.search(topic.pattern, figure.name))
             groups.setdefault(next(known, Topic("", "some other figures")), []).append(figure)
-    return dict(sorted(groups.items(), key=lambda group: group[0] not in TOPICS))
+    known_first = sorted(groups, key=lambda topic: (topic not in TOPICS, -max(_leads(topic, groups[topic]), default=0)))
+    return {topic: groups[topic] for topic in known_first}
 
 
 def _actcd(results: Results, figures: Iterable[Figure]) -> str:
@@ -78,7 +104,7 @@ def _actcd(results: Results, figures: Iterable[Figure]) -> str:
     return "actcd " + " or ".join(sorted({results.rows[each.row].release for each in figures}))
 
 
-def _summary(speed: Results, losses: Iterable[Topic]) -> str:
+def _summary(speed: Results, losses: Mapping[Topic, Sequence[Figure]]) -> str:
     """Return the table of the headline figures, their conditions, and the topics in which etcd is ahead."""
     by_name = {figure.name: figure for figure in speed.figures}
     sync_ms = cloud.SYNCS_MS[0]
@@ -101,18 +127,34 @@ def _summary(speed: Results, losses: Iterable[Topic]) -> str:
         f"All servers and clients shared {conditions.processors} CPUs. "
         f"etcd can use more, but no run had more than {max(each.processors for each in speed.rows.values())}."
     )
-    listed = " and ".join(", ".join(topic.title for topic in losses).rsplit(", ", 1))
-    return f"{text}\netcd is ahead in {listed}." if listed else text
+    if not losses:
+        return text
+    leads = [topic.title + _lead(topic, figures, digits=1) for topic, figures in losses.items()]
+    return f"{text}\n\n[etcd is ahead in](docs/benchmark.md#where-etcd-is-ahead) {'; '.join(leads)}."
+
+
+def _leads(topic: Topic, figures: Iterable[Figure]) -> list[float]:
+    """Return how many times better etcd is in each figure that stands for *topic*."""
+    return [1 / each.factor for each in figures if each.factor and re.search(topic.quoted, each.name)]
+
+
+def _lead(topic: Topic, figures: Iterable[Figure], digits: int) -> str:
+    """Return the range of the leads in parentheses; nothing if the figures have no factor."""
+    leads = _leads(topic, figures)
+    if not leads:
+        return ""
+    lowest = f"{min(leads):.{digits}f}"
+    highest = f"{max(leads):.{digits}f}"
+    return f" ({highest} times)" if lowest == highest else f" ({lowest} to {highest} times)"
 
 
 def _list(losses: Mapping[Topic, Sequence[Figure]]) -> str:
     """Return a line for each topic, with its largest lead. Figures without a known reason are named instead."""
     lines = []
     for topic, figures in losses.items():
-        leads = [1 / each.factor for each in figures if each.factor]
-        lead = f" ({'up to ' if len(leads) > 1 else ''}{max(leads):.2f} times)" if leads else ""
         text = topic.reason or "; ".join(f"*{each.name}*" for each in figures) + "."
-        lines.append(f"- **{topic.title.capitalize()}**{lead}. {text}")
+        title = topic.title[0].upper() + topic.title[1:]
+        lines.append(f"- **{title}**{_lead(topic, figures, digits=2)}. {text}")
     return "\n".join(lines)
 
 
@@ -193,10 +235,12 @@ def documents(speed: Results, faults: Results) -> Mapping[Path, str]:
     """Return the content that each document must have."""
     page, readme, figures = DOCS / "benchmark.md", DOCS.parent / "README.md", _compared(speed)
     cluster = [each for each in figures if IN_CLUSTER in each.name]
+    single = [each for each in figures if each not in cluster and each.row not in OWN_TABLES]
     losses = _losses([*figures, *faults.figures])
     parts = {
         "cluster": f"{_speed_table(speed, cluster)}\n\n{_floors(speed)}",
-        "single": _speed_table(speed, [each for each in figures if each not in cluster]),
+        "single": _speed_table(speed, single),
+        **{row: _speed_table(speed, [each for each in figures if each.row == row]) for row in OWN_TABLES},
         "behind": _list(losses),
         "run": _conditions(speed),
         "faults": _faults_table(faults),

@@ -9,7 +9,18 @@ from typing import Final, NamedTuple
 
 from tests.e2e import releases
 from tests.e2e.harness import Program, actcd
-from tools.bench import cloud, go_client, old_revisions, overload, page, page_data, rounds
+from tools.bench import (
+    cloud,
+    connections,
+    go_client,
+    key_lists,
+    old_revisions,
+    overload,
+    page,
+    page_data,
+    restores,
+    rounds,
+)
 from tools.bench.page_data import Figure
 from tools.bench.rows import SECONDS_MIN, Row, rows
 
@@ -41,6 +52,9 @@ ROWS: Final[Mapping[str, PageRow]] = {
         _LOADS["linearizable range of one key, 100 clients"], program=rounds.grpcio, prefix=_GRPCIO
     ),
     "grpcio-watch": PageRow(_LOADS["watch"], program=rounds.grpcio, prefix=_GRPCIO),
+    "connections": PageRow(connections.row()),
+    "restores": PageRow(restores.row()),
+    "lists": PageRow(key_lists.row()),
 }
 """The rows of the page. A row or figure is never removed because of its result."""
 

@@ -88,6 +88,15 @@ def test_the_readme_has_both_programs_headline_figures_and_the_losses():
     assert "sequential puts of a single client" in text.partition("etcd is ahead in")[2]
 
 
+def test_the_readme_quotes_a_restore_together_with_its_start():
+    speed = load(SPEED)
+    figures = [
+        each._replace(actcd=[2 if "first start" in each.name else 9] * 5, etcd=[1] * 5) for each in speed.figures
+    ]
+    text = page.documents(speed._replace(figures=figures), load(FAULTS))[DOCS.parent / "README.md"]
+    assert "a restore with its first start (2.0 times)" in text
+
+
 def test_the_readme_shows_the_paired_factor_and_not_the_ratio_of_the_medians():
     speed = load(SPEED)
     figures = [each._replace(actcd=[2, 6, 8], etcd=[1, 2, 4]) for each in speed.figures]
@@ -102,7 +111,7 @@ def test_each_table_names_the_releases_that_it_shows():
     )
     speed.rows["mutex"] = speed.rows["mutex"]._replace(actcd="9.0.0 (def)")
     text, readme, _ = page.documents(speed, faults).values()
-    assert re.findall(r"\| actcd (8.*?) \|", readme + text) == ["8.0.0", "8.0.0", "8.0.0 or 9.0.0", "8.0.0"]
+    assert re.findall(r"\| actcd (8.*?) \|", readme + text) == ["8.0.0", "8.0.0", "8.0.0 or 9.0.0", *["8.0.0"] * 4]
     assert "`mutex` had 5 rounds of actcd 9.0.0" in text
     assert "All other rows had 5 rounds of actcd 8.0.0" in text
 
