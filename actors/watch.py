@@ -2,8 +2,8 @@
 
 The hub (core/mvcc/watch/hub.py) decides which watcher receives which events. This actor passes the changes to it, and
 sends the resulting frames, one message per listener. Watchers that are behind catch up in rounds, which are the
-steps of a job, so that they do not delay the others. Each slice of rounds waits until the listeners have handled the
-frames of the previous one, because only they can report that a stream is blocked.
+steps of a job, so that they do not delay the others. The job stays only a few slices ahead of the listeners, because
+they report a blocked stream only when they handle its frames.
 
 Batched streams, such as that of the archive, receive their frames at most once in BATCH_S, joined where possible. A
 write then costs them no message, and wakes none of their threads. The events are encoded immediately all the same:
@@ -12,7 +12,6 @@ reading them again later takes several times as long, because they have left the
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING, Final, assert_never, final
 
 from actcd.actors.messages.apply import ObserveAuth, ObserveChanges
@@ -70,6 +69,9 @@ if TYPE_CHECKING:
 WATCHERS_PER_ROUND_MAX = 512
 """Maximum number of watchers that one catch-up round makes synced (etcd's limit)."""
 
+UNHANDLED_SLICES_MAX: Final = 4
+"""Slices of catching up that may wait for the listeners. With fewer, a listener on a busy thread slows it down."""
+
 BATCH_S: Final = 0.05
 """Longest delay of the frames of a batched stream."""
 
@@ -122,7 +124,13 @@ class WatchActor(NodeActor[_Message]):
         """The unsent frames of each batched stream."""
         self._is_batching = False
         """Whether a _BatchDue is scheduled."""
-        self._catching_up = False
+        self._job = Share("watchers")
+        """The latest job that catches up. Setting its `done` ends it."""
+        self._job.done = True
+        self._slice_listeners: dict[Listener, None] = {}
+        """The listeners that got frames in the job's current slice."""
+        self._unhandled_count = 0
+        """The number of slices whose frames a listener may not have handled yet."""
         self._view: View | None = None
         """The latest one. Its message is not kept, because the events of a large deletion hold a pinned view."""
         self._term = Term(0)
@@ -152,7 +160,7 @@ class WatchActor(NodeActor[_Message]):
             case _BatchDue():
                 self._next_batch()
             case _SliceHandled():
-                self._catching_up = False
+                self._unhandled_count -= 1
             case FlushBatch():
                 self._send_batches()
                 message.after.send()
@@ -189,23 +197,13 @@ class WatchActor(NodeActor[_Message]):
                 message.reply_to.tell(Collected(message.round, self._samples()))
             case _:
                 assert_never(message)
-        if hub.unsynced_count and not self._catching_up:
-            self._begin_slice()
+        if hub.unsynced_count and self._job.done and self._unhandled_count < UNHANDLED_SLICES_MAX:
+            self._job = Share("watchers")
+            self._dispatcher.scheduler.run(
+                self._catch_up(), self._end_job, READING, self._job, paused=self._end_slice, at_once=False
+            )
 
-    def _begin_slice(self) -> None:
-        """Start a job that catches up, and ends at its first pause."""
-        self._catching_up = True
-        job = Share("watchers")
-        listeners: dict[Listener, None] = {}
-        end = partial(self._end_slice, job, listeners)
-        self._dispatcher.scheduler.run(self._catch_up(listeners), end, READING, job, paused=end, at_once=False)
-
-    def _end_slice(self, job: Share, listeners: dict[Listener, None], _result: None = None) -> None:
-        job.done = True
-        send_through(list(listeners), Delivery(self.actor_ref, _SliceHandled()))
-
-    def _catch_up(self, listeners: dict[Listener, None]) -> Steps[None]:
-        """Run rounds, and add the receivers of their frames to *listeners*."""
+    def _catch_up(self) -> Steps[None]:
         while self._hub.unsynced_count:
             began_s = self._thread_s()
             served: list[Watcher] = []
@@ -214,8 +212,21 @@ class WatchActor(NodeActor[_Message]):
             self._send(frames)
             self._send_batches()  # only sent frames can block a stream, which limits their memory
             for frame in frames:
-                listeners[self._listeners[frame.stream]] = None
+                self._slice_listeners[self._listeners[frame.stream]] = None
             yield
+
+    def _end_slice(self) -> None:
+        """Ask the listeners to confirm their frames, and end the job if they are too far behind."""
+        if self._slice_listeners:
+            send_through(list(self._slice_listeners), Delivery(self.actor_ref, _SliceHandled()))
+            self._slice_listeners.clear()
+            self._unhandled_count += 1
+            if self._unhandled_count >= UNHANDLED_SLICES_MAX:
+                self._job.done = True
+
+    def _end_job(self, _result: None) -> None:
+        self._end_slice()
+        self._job.done = True
 
     def _charge(self, served: list[Watcher], processor_s: float) -> None:
         """Charge a round to one of its watchers, for `actcd top`. Over many rounds, each gets its share."""

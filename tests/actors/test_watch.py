@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from actcd.actors.messages.apply import ObserveChanges
-from actcd.actors.messages.common import Tick
+from actcd.actors.messages.common import Barrier, Tick
 from actcd.actors.messages.serve import WatchFrames
 from actcd.actors.messages.watch import (
     FlushBatch,
@@ -17,6 +17,7 @@ from actcd.actors.messages.watch import (
     WatchRequestReceived,
 )
 from actcd.actors.runtime.address import Delivery
+from actcd.actors.watch import UNHANDLED_SLICES_MAX
 from actcd.core.mvcc.watch.streams import StreamId
 from actcd.core.types import Term
 from actcd.proto.rpc_pb2 import (
@@ -242,7 +243,9 @@ def test_catching_up_waits_for_a_busy_listener_while_synced_watchers_go_on(watch
     watching.create(TWO, watching.other)
     watching.listener.is_busy = True
     watching.create(range_end=b"c", start_revision=1)
-    _created, _first_round, barrier = watching.listener.take()
+    barriers = watching.listener.of(Barrier)
+    assert len(barriers) == UNHANDLED_SLICES_MAX
+    assert len(watching.listener.take()) == 1 + 2 * UNHANDLED_SLICES_MAX  # the creation, and each slice's frames
 
     watching.tell(watching.write(b"a"))
     assert revisions(watching.sent(watching.other, TWO)) == [1002]
@@ -250,7 +253,8 @@ def test_catching_up_waits_for_a_busy_listener_while_synced_watchers_go_on(watch
 
     watching.listener.is_busy = False
     watching.tell(StreamBlocked(watching.listener, ONE))
-    barrier.after.send()
+    for barrier in barriers:
+        barrier.after.send()
     watching.dispatcher.run()
     assert watching.sent() == []
     watching.tell(StreamDrained(watching.listener, ONE))
