@@ -313,6 +313,9 @@ class GrpcioStream(GrpcioCall):
     def _written(self, event: BatchOperationEvent) -> None:
         if self._call is None or not event.success:
             return
+        if self._unsent.size_bytes and self._writing_bytes >= ENVELOPE_BYTES:
+            self.write_now()  # waiting in the lane would add a turn of the loop to each envelope of a large body
+            return
         self._is_writing = False
         self._writing_bytes = 0
         if self._unsent.size_bytes or self.done:
