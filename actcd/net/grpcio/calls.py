@@ -63,7 +63,8 @@ class ListenerState:
         chosen: list[GrpcioStream] = []
         while self._writers and len(chosen) < WRITES_A_TURN:
             lane, streams = self._writers.popitem(last=False)
-            chosen.append(streams.popleft())
+            while streams and len(chosen) < WRITES_A_TURN:  # those of one connection share a system call
+                chosen.append(streams.popleft())
             if streams:
                 self._writers[lane] = streams
         if self._writers:
@@ -253,12 +254,14 @@ class GrpcioStream(GrpcioCall):
         return self._unsent.size_bytes + self._writing_bytes
 
     def send(self, message: bytes) -> None:
-        self.send_pieces([message])
+        self._add([message], len(message))
 
     def send_pieces(self, pieces: list[bytes]) -> None:
         """Queue the message that consists of *pieces*, without a copy."""
+        self._add(pieces, sum([len(piece) for piece in pieces]))
+
+    def _add(self, pieces: list[bytes], size_bytes: int) -> None:
         if not self.done:
-            size_bytes = sum([len(piece) for piece in pieces])
             self._unsent.add(pieces, size_bytes)
             self.tally.sent += 1
             self.tally.sent_bytes += size_bytes

@@ -34,7 +34,11 @@ class Envelopes:
 
     def take(self) -> bytes:
         """Remove and return the contents of the next envelope."""
-        room_bytes = min(self._envelope_bytes, self.size_bytes)
+        room_bytes = self._envelope_bytes
+        if self.size_bytes <= room_bytes:
+            contents = b"".join(self._pieces)
+            self.clear()
+            return contents
         self.size_bytes -= room_bytes
         taken: list[bytes | memoryview] = []
         while room_bytes:

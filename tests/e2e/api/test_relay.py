@@ -13,7 +13,7 @@ import pytest
 
 from actcd.daemon.embed import StartError
 from actcd.net.grpcio.admission import Admission
-from actcd.net.grpcio.calls import GrpcioStream, ListenerState
+from actcd.net.grpcio.calls import WRITES_A_TURN, GrpcioStream, ListenerState
 from actcd.net.grpcio.link import RESETS_A_TURN, Link
 from actcd.net.grpcio.relayed_stream import RESPONSE_WINDOW_BYTES, RelayedStream
 from actcd.net.http2 import frames
@@ -288,7 +288,7 @@ def test_the_response_of_another_connection_or_method_overtakes_a_crowd_of_strea
         monkeypatch.setattr(GrpcioStream, "write_now", lambda stream: sizes.append(stream.unsent_bytes - 5))
         engine.loop.call_soon_threadsafe(waiting._write_some)
         eventually(lambda: len(sizes) == 201)
-    assert sizes[:3] == [5, 1, 5]
+    assert sizes.index(1) == WRITES_A_TURN
 
 
 def test_the_streams_of_a_client_that_leaves_are_all_cancelled_but_only_some_in_each_write(engine, monkeypatch):
