@@ -12,7 +12,7 @@ import pytest
 
 from tests.e2e.clusters.with_dns import WITH_DNS
 from tests.e2e.grpc_proxies import GrpcProxy
-from tests.e2e.harness import Program, actcd, wait_for
+from tests.e2e.harness import START_TIMEOUT_S, Program, actcd, wait_for
 from tests.e2e.proxies.calls import page
 from tests.e2e.security.tls_site import Site, wait_until_up
 from tests.support.dns_server import serving
@@ -89,7 +89,7 @@ def test_a_proxy_works_with_tls_on_both_sides(tmp_path: Path) -> None:
             line for line in log().splitlines() if "discovered cluster from SRV" in line
         )
         found = re.compile(rf"addresses have changed.*127\.0\.0\.1:({first}|{second}).*127\.0\.0\.1:({first}|{second})")
-        wait_for(lambda: found.search(log()) is not None, 15.0, "the members have reported their addresses")
+        wait_for(lambda: found.search(log()) is not None, START_TIMEOUT_S, "the members have reported their addresses")
         assert site.etcdctl(secure, "get", "k", certificate=site.root) == "k\nv"
         assert proxy.end() == -15
 
@@ -98,4 +98,4 @@ def test_a_proxy_works_with_tls_on_both_sides(tmp_path: Path) -> None:
         stack.callback(stranger.close)
         stranger.launch()
         told = "failed to validate discovered endpoints"
-        wait_for(lambda: told in stranger.log_path.read_text(), 15.0, "the untrusted authority is reported")
+        wait_for(lambda: told in stranger.log_path.read_text(), START_TIMEOUT_S, "the untrusted authority is reported")
