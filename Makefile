@@ -257,7 +257,7 @@ ROWS ?=
 bench: compiled ## the speed beside etcd, in about two minutes
 	$(BIN)/python -m tools.bench --rows '$(ROWS)' $(if $(PROGRAMS),--programs $(PROGRAMS))
 
-# Takes a quarter of an hour. Needs a quiet machine, root, h2load and Go.
+# Takes half an hour. Needs a quiet machine, root, h2load and Go.
 bench-page: $(VENV)/dev.stamp ## measure and rewrite docs/benchmark.md, its chart and README's figures
 	$(BIN)/python -m tools.compiled build
 	$(BIN)/python -m tools.bench.page_run --rows '$(ROWS)'

@@ -43,8 +43,8 @@ def _old_count_ms(server: Server, client: Stubs, keys_count: int) -> float:
     txns_count = keys_count // load.PUTS_PER_TXN
     times_ms = []
     for done_count in range(1, txns_count, txns_count // REPEATS_COUNT):
-        created_count = done_count * load.PUTS_PER_TXN
-        times_ms.append(_read_ms(client, prefix, created_count, count_only=True, revision=before + done_count))
+        keys_min = (done_count - 1) * load.PUTS_PER_TXN  # the last transaction is shorter, and may overtake others
+        times_ms.append(_read_ms(client, prefix, keys_min, count_only=True, revision=before + done_count))
     return median(times_ms)
 
 
@@ -70,7 +70,7 @@ def _write_large(client: Stubs, keys: list[bytes]) -> None:
 def _read_ms(
     client: Stubs,
     prefix: bytes,
-    keys_count: int,
+    keys_min: int,
     *,
     count_only: bool = False,
     keys_only: bool = False,
@@ -81,6 +81,6 @@ def _read_ms(
     began_s = time.monotonic()
     found_count = client.kv.Range(request, timeout=TIMEOUT_S).count
     took_s = time.monotonic() - began_s
-    if found_count != keys_count:
-        raise SystemExit(f"{prefix!r} has {found_count} of {keys_count} keys")
+    if found_count < keys_min:
+        raise SystemExit(f"{prefix!r} has {found_count} of at least {keys_min} keys")
     return took_s * 1000

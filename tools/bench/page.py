@@ -31,7 +31,7 @@ class Topic(NamedTuple):
 TOPICS: Final = (
     Topic(
         "a restore of",
-        "a restore with its first start",
+        "the processor time of a restore with its first start",
         "actcd starts Python twice, and converts the snapshot to its own files. The command alone is further behind.",
         quoted="first start",
     ),
@@ -46,10 +46,20 @@ TOPICS: Final = (
         "etcd answers from its index. actcd reads each record that has changed since the last list.",
     ),
     Topic(
-        "a connection with", "TLS handshakes", "actcd verifies a client's chain in Python, and OpenSSL checks it again."
+        "a connection with",
+        "the processor time of TLS handshakes",
+        "actcd verifies a client's chain in Python, and OpenSSL checks it again.",
     ),
-    Topic("the command get", "short commands", "Most of their time is the start of Python and its imports."),
-    Topic("^CPU time of /", "probes and scrapes", "Each opens a connection, whose fixed costs are higher in Python."),
+    Topic(
+        "the command get",
+        "the processor time of short commands",
+        "Most of their time is the start of Python and its imports.",
+    ),
+    Topic(
+        "^CPU time of /",
+        "the processor time of probes and scrapes",
+        "Each opens a connection, whose fixed costs are higher in Python.",
+    ),
     Topic(
         "delete all|revoke",
         "deleting many keys at once",
@@ -69,7 +79,7 @@ TOPICS: Final = (
     ),
     Topic(
         "lone put|1 client",
-        "sequential puts of a single client",
+        "the latency or processor time of sequential puts of a single client",
         "actcd gains by handling requests in batches. A request that arrives alone bears the fixed costs of a batch.",
     ),
     Topic("^memory, empty", "the memory of an empty member", "It includes Python and its libraries."),
@@ -129,8 +139,11 @@ def _summary(speed: Results, losses: Mapping[Topic, Sequence[Figure]]) -> str:
     )
     if not losses:
         return text
-    leads = [topic.title + _lead(topic, figures, digits=1) for topic, figures in losses.items()]
-    return f"{text}\n\n[etcd is ahead in](docs/benchmark.md#where-etcd-is-ahead) {'; '.join(leads)}."
+    leads = [f"- {topic.title}{_lead(topic, figures)}" for topic, figures in losses.items()]
+    heading = (
+        "etcd is ahead in the following; [the benchmark](docs/benchmark.md#where-etcd-is-ahead) gives the reasons:"
+    )
+    return "\n".join([text, "", heading, "", *leads])
 
 
 def _leads(topic: Topic, figures: Iterable[Figure]) -> list[float]:
@@ -138,13 +151,13 @@ def _leads(topic: Topic, figures: Iterable[Figure]) -> list[float]:
     return [1 / each.factor for each in figures if each.factor and re.search(topic.quoted, each.name)]
 
 
-def _lead(topic: Topic, figures: Iterable[Figure], digits: int) -> str:
+def _lead(topic: Topic, figures: Iterable[Figure]) -> str:
     """Return the range of the leads in parentheses; nothing if the figures have no factor."""
     leads = _leads(topic, figures)
     if not leads:
         return ""
-    lowest = f"{min(leads):.{digits}f}"
-    highest = f"{max(leads):.{digits}f}"
+    lowest = f"{min(leads):.2f}"
+    highest = f"{max(leads):.2f}"
     return f" ({highest} times)" if lowest == highest else f" ({lowest} to {highest} times)"
 
 
@@ -154,7 +167,7 @@ def _list(losses: Mapping[Topic, Sequence[Figure]]) -> str:
     for topic, figures in losses.items():
         text = topic.reason or "; ".join(f"*{each.name}*" for each in figures) + "."
         title = topic.title[0].upper() + topic.title[1:]
-        lines.append(f"- **{title}**{_lead(topic, figures, digits=2)}. {text}")
+        lines.append(f"- **{title}**{_lead(topic, figures)}. {text}")
     return "\n".join(lines)
 
 

@@ -94,7 +94,7 @@ def test_the_readme_quotes_a_restore_together_with_its_start():
         each._replace(actcd=[2 if "first start" in each.name else 9] * 5, etcd=[1] * 5) for each in speed.figures
     ]
     text = page.documents(speed._replace(figures=figures), load(FAULTS))[DOCS.parent / "README.md"]
-    assert "a restore with its first start (2.0 times)" in text
+    assert "a restore with its first start (2.00 times)" in text
 
 
 def test_the_readme_shows_the_paired_factor_and_not_the_ratio_of_the_medians():
