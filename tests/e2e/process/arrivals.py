@@ -5,19 +5,12 @@ A *place* is an argument in the last call of a class or function, or an attribut
 """
 
 import inspect
-import os
 from importlib import import_module
 from operator import attrgetter
 from types import SimpleNamespace
 from typing import NamedTuple
 
-import pytest
-
 from tests.support.suites import DEFAULT, suite_of
-
-needs_sources = pytest.mark.skipif(
-    os.environ.get("ACTCD_TESTS") == "compiled", reason="compiled functions cannot be traced"
-)
 
 
 class Row(NamedTuple):

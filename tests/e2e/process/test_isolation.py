@@ -12,11 +12,11 @@ import pytest
 
 from actcd import Client, Node
 from actcd.net.ports import reserve_port
-from tests.e2e.process.arrivals import needs_sources
 from tests.e2e.process.sharing import Inspector, shared
 from tests.e2e.seats import PATIENCE_S, Seats
 from tests.support.pki import Authority
 from tests.support.samples import sampled
+from tests.support.sources import needs_sources
 
 pytestmark = pytest.mark.e2e
 

@@ -20,9 +20,10 @@ from actcd.proxy.grpcproxy.upstream.connections import limits_of
 from actcd.proxy.tcpproxy.tcp_proxy import TcpProxy
 from tests.e2e.given_settings import as_config, as_flags
 from tests.e2e.harness import initial_cluster
-from tests.e2e.process.arrivals import Recorder, Row, chosen_in, covered_by, expected_by, needs_sources
+from tests.e2e.process.arrivals import Recorder, Row, chosen_in, covered_by, expected_by
 from tests.e2e.security import barriers
 from tests.support.dns_server import resolver_of, serving
+from tests.support.sources import needs_sources
 
 pytestmark = [pytest.mark.e2e, needs_sources]
 

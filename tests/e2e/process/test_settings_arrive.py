@@ -56,8 +56,9 @@ from actcd.wal.background_sync import THREAD
 from actcd.wal.log import WriteAheadLog
 from actcd.wal.snapshots import Snapshotter
 from tests.e2e.given_settings import as_config, as_file
-from tests.e2e.process.arrivals import Recorder, Row, chosen_in, covered_by, expected_by, needs_sources
+from tests.e2e.process.arrivals import Recorder, Row, chosen_in, covered_by, expected_by
 from tests.e2e.security import barriers
+from tests.support.sources import needs_sources
 
 pytestmark = [pytest.mark.e2e, needs_sources]
 

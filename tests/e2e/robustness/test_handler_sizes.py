@@ -3,7 +3,6 @@
 The member runs in this process, and the test counts the lines that each message and each step of a job executes.
 """
 
-import os
 import sys
 from collections import Counter
 from contextlib import ExitStack
@@ -17,11 +16,12 @@ from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import connect
 from tests.e2e.harness import wait_for
 from tests.e2e.robustness.listeners import listeners_of
+from tests.support.sources import needs_sources
 
 pytestmark = [
     pytest.mark.e2e,
     pytest.mark.extended,
-    pytest.mark.skipif(os.environ.get("ACTCD_TESTS") == "compiled", reason="compiled functions cannot be traced"),
+    needs_sources,
 ]
 
 MANY, CONNECTIONS = 2000, 400

@@ -6,7 +6,6 @@ The member runs in this process. A trace function raises at the start of one fun
 import dis
 import gc
 import json
-import os
 import sys
 import threading
 from contextlib import ExitStack, closing
@@ -29,10 +28,11 @@ from tests.e2e.robustness.listeners import listeners_of
 from tests.fuzz.odd import wire
 from tests.fuzz.odd.surface import JSON_PATHS, METHODS, PAGES
 from tests.support.samples import sampled
+from tests.support.sources import needs_sources
 
 pytestmark = [
     pytest.mark.e2e,
-    pytest.mark.skipif(os.environ.get("ACTCD_TESTS") == "compiled", reason="compiled functions cannot be traced"),
+    needs_sources,
 ]
 
 ONLY_FOR_CALLS = ("actcd.services.rpc.", "actcd.services.gateway.", "actcd.services.concurrency.")

@@ -14,6 +14,7 @@ from actcd.proto import rpc_pb2 as pb
 from actcd.services.gateway import json_steps as subject
 from actcd.services.gateway.json_steps import PIECE_BYTES_MAX, as_json, json_steps
 from actcd.services.gateway.lines import Lines
+from tests.support.sources import needs_sources
 from tests.unit.services.gateway.fake_site import Site
 
 KINDS = [getattr(pb, name) for name in pb.DESCRIPTOR.message_types_by_name if name.endswith("Response")]
@@ -48,6 +49,7 @@ def test_pieces_give_the_same_text_as_the_whole_message(monkeypatch, piece_bytes
             assert finish(json_steps(kind, message)) == as_json(kind, message)
 
 
+@needs_sources
 def test_a_step_parses_one_piece_even_in_nested_transactions(monkeypatch):
     sizes = []
     monkeypatch.setattr(subject, "as_json", lambda kind, data: sizes.append(len(data)) or as_json(kind, data))
