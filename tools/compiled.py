@@ -58,7 +58,7 @@ MODULES: Final = {
     " replication retention role tracker",
     "core/usage": "disk_usage load rates stored_versions",
     "core/wire": "tags varint",
-    "net": "fair_queue rpc_counters server_state supervision timer_wheel",
+    "net": "fair_queue pieces rpc_counters server_state supervision timer_wheel",
     "net/grpcio": "admission calls completions engine envelopes link relay relayed_stream",
     "net/http1": "chunks output parser response",
     "net/http2": "connection flood_protection frame_handler frames grpc_framing grpc_stream grpc_unary headers"

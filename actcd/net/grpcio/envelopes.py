@@ -10,11 +10,12 @@ from collections import deque
 from typing import Final
 
 from actcd.net.http2.grpc_framing import MESSAGE_PREFIX
+from actcd.net.pieces import take_front
 
 ENVELOPE_BYTES: Final = 64 << 10
+"""The usual size of an envelope.  It is small, because grpcio keeps a second copy of each."""
 ENVELOPES_MAX: Final = 16
-"""A larger body is cut, because grpcio keeps a second copy of each envelope.  They grow rather than exceed this number,
-because each takes turns of the loop."""
+"""A body that would need more envelopes gets larger ones, because each takes several turns of the loop."""
 
 
 class Envelopes:
@@ -34,21 +35,8 @@ class Envelopes:
 
     def take(self) -> bytes:
         """Remove and return the contents of the next envelope."""
-        room_bytes = self._envelope_bytes
-        if self.size_bytes <= room_bytes:
-            contents = b"".join(self._pieces)
-            self.clear()
-            return contents
-        self.size_bytes -= room_bytes
-        taken: list[bytes | memoryview] = []
-        while room_bytes:
-            piece = self._pieces.popleft()
-            if len(piece) > room_bytes:
-                whole = memoryview(piece)
-                self._pieces.appendleft(whole[room_bytes:])
-                piece = whole[:room_bytes]
-            taken.append(piece)
-            room_bytes -= len(piece)
+        taken, size_bytes = take_front(self._pieces, self._envelope_bytes)
+        self.size_bytes -= size_bytes
         return b"".join(taken)
 
     def clear(self) -> None:

@@ -27,8 +27,8 @@ WINDOW_BYTES: Final = 1 << 20
 """The link's window in each direction.  It is small, because a short call waits behind that many bytes."""
 RESETS_A_TURN: Final = 16
 """Streams that are cancelled in one turn.  All calls wait behind the events that resets cause in grpcio's queue."""
-RESET_TURNS: Final = 1000
-"""A turn also sends one in this many of the waiting resets, so that they cannot accumulate without a bound."""
+WAITING_RESETS_PER_EXTRA: Final = 1000
+"""A turn sends one more reset for each this many that wait.  Otherwise streams could end faster than resets leave."""
 BROKEN: Final = Status(Code.UNAVAILABLE, "grpcio has ended the call")
 
 _HEADER_BYTES: Final = frames.FRAME_HEADER.size
@@ -59,7 +59,7 @@ class Link:
         self._out: list[bytes] = []
         """The frames for the next write."""
         self._resets: deque[bytes] = deque()
-        """The frames that cancel streaming calls, of which each write takes only some."""
+        """The RST_STREAM frames of streaming calls that wait for their turn (RESETS_A_TURN)."""
         self._rest = b""
         """The start of a frame whose end has not arrived."""
         self._block = b""
@@ -152,12 +152,17 @@ class Link:
                 streams[stream] = None
             if streams:
                 self._pending[relay] = streams
-        for _ in range(min(len(self._resets), RESETS_A_TURN + len(self._resets) // RESET_TURNS)):
-            self._out.append(self._resets.popleft())
+        self._queue_some_resets()
         if self._out:
             self._write(b"".join(self._out))
         if self._resets or (self._pending and self._window):
             self._schedule()
+
+    def _queue_some_resets(self) -> None:
+        waiting_count = len(self._resets)
+        allowed_count = RESETS_A_TURN + waiting_count // WAITING_RESETS_PER_EXTRA
+        for _ in range(min(waiting_count, allowed_count)):
+            self._out.append(self._resets.popleft())
 
     def _write(self, data: bytes) -> None:
         self._out.clear()

@@ -9,6 +9,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Final
 
 from actcd.net.lingering_close import STALL_S, buffered_bytes, lingering_close, unacknowledged_bytes
+from actcd.net.pieces import take_front
 
 if TYPE_CHECKING:
     import asyncio
@@ -111,15 +112,7 @@ class Output:
             self._server.flush_later(self)
 
     def _write(self, room_bytes: int) -> None:
-        taken: list[bytes | memoryview] = []
-        while self._queue and room_bytes:
-            data = self._queue.popleft()
-            if len(data) > room_bytes:
-                data = memoryview(data)
-                self._queue.appendleft(data[room_bytes:])
-                data = data[:room_bytes]
-            taken.append(data)
-            room_bytes -= len(data)
-            self._queued_bytes -= len(data)
+        taken, size_bytes = take_front(self._queue, room_bytes)
+        self._queued_bytes -= size_bytes
         if taken and not self._transport.is_closing():
             self._transport.write(b"".join(taken))

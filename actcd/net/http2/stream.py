@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import FRAME_HEADER, ErrorCode, StreamFaultError
 from actcd.net.http2.writer import COUNTED_BYTES_MAX
+from actcd.net.pieces import take_front
 
 if TYPE_CHECKING:
     from actcd.net.http2.frame_handler import FrameHandler
@@ -144,16 +145,7 @@ class Http2Stream:
         """Send one DATA frame with at most *room* queued bytes; return the size of its payload."""
         queue = self.queue
         assert queue, self.stream_id
-        pieces: list[bytes | memoryview] = []
-        size = 0
-        while queue and size < room:
-            piece = queue.popleft()
-            if len(piece) > room - size:
-                piece = memoryview(piece)
-                queue.appendleft(piece[room - size :])
-                piece = piece[: room - size]
-            pieces.append(piece)
-            size += len(piece)
+        pieces, size = take_front(queue, room)
         connection = self.connection
         connection.send_window -= size
         self.window_delta -= size
