@@ -534,7 +534,7 @@ def test_unfinished_handshakes_are_bounded(pki: Pki, monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(door, "HANDSHAKES_MAX", 20)
 
     async def run() -> None:
-        async with Served(pki.files(), Limits(header_timeout_s=0.3)) as served:
+        async with Served(pki.files(), Limits(header_timeout_s=1.0)) as served:
             silent = [await asyncio.open_connection("127.0.0.1", served.port) for _ in range(30)]
             for _, writer in silent[::2]:
                 writer.write(bytes([door.TLS_HANDSHAKE, 3, 1]))  # an incomplete record
