@@ -10,7 +10,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote, unquote
 
-from actcd.core.errors import AuthOldRevision
+from actcd.core.errors import AuthOldRevision, UserEmpty
 from actcd.net.rpc import OK, Code, Status
 from actcd.override import override
 from actcd.services.tokens.provider import StatelessTokenProvider
@@ -101,7 +101,9 @@ class InProcessCall(InProcessContext):
 
     def fail(self, status: Status) -> None:
         """Send *status* to the extension. If only the auth rules have changed, repeat the call instead."""
-        if status.message == AuthOldRevision.text and self._attempts < ATTEMPTS_MAX and not self.done:
+        was_enabled_meanwhile = status.message == UserEmpty.text and "token" in self.metadata
+        have_rules_changed = was_enabled_meanwhile or status.message == AuthOldRevision.text
+        if have_rules_changed and self._attempts < ATTEMPTS_MAX and not self.done:
             self.begin()  # nothing was done yet, and the new rules permit the member's own calls, too
         else:
             self._end(status)

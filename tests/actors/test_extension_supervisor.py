@@ -47,7 +47,7 @@ from actcd.actors.runtime.actor import NodeActor
 from actcd.actors.runtime.actor_report import ActorReport
 from actcd.actors.runtime.address import Delivery
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo
-from actcd.core.errors import AuthOldRevision, TooManyRequests
+from actcd.core.errors import AuthOldRevision, TooManyRequests, UserEmpty
 from actcd.core.extension_life_cycle import BACK_OFF_MAX_S, START_SLOW_S, WELL_AFTER_S
 from actcd.core.metrics import Sample
 from actcd.core.seats.failing_extensions import failing_extensions
@@ -314,12 +314,13 @@ def test_calls_are_answered_by_messages() -> None:
     ]
 
 
-def test_a_call_with_an_old_auth_revision_is_repeated() -> None:
+@pytest.mark.parametrize("error", [AuthOldRevision, UserEmpty])
+def test_a_call_is_repeated_if_auth_is_changed_or_enabled_meanwhile(error) -> None:
     """The node may make the call under any rules, and nothing was executed yet."""
     house = House()
     house.probe().node.put(b"k", b"v")
     house.run()
-    house.calls[0][0].fail(status_of(AuthOldRevision()))
+    house.calls[0][0].fail(status_of(error()))
     assert len(house.calls) == 2
     house.calls[1][0].reply(b"")
     house.run()
