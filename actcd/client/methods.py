@@ -71,6 +71,12 @@ AUTHENTICATE: Final = METHODS["Authenticate"]._replace(verb="log in as")
 
 WAITING: Final = frozenset(("/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"))
 """Paths of the calls that wait at the server.  They share no connection with writes, which may have to reset it."""
+PROBE: Final = rpc.RangeRequest(key=b"health", count_only=True, serializable=True).SerializeToString()
+"""A read that has to be answered, if only by a denial, before one of these calls is sent.
+
+Without a reset, the kernel delivers an abandoned call after an outage, and the member grants a free lock before it gets
+the cancellation.  A PING would not do, because etcd limits their rate.
+"""
 
 
 def find_method(name: str, response: type[Message] | None, repeatable: bool | None) -> Method:

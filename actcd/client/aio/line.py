@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.client.drivers.aio import Channel, complete, now
 from actcd.client.errors import EtcdError, TooManyRequests, Unauthenticated, Unavailable, error_of
 from actcd.client.headers import checked_fields, request_block
-from actcd.client.methods import AUTHENTICATE, WAITING
+from actcd.client.methods import AUTHENTICATE, PROBE, RANGE, WAITING
 from actcd.client.outcome import DEADLINE_EXCEEDED, UNAVAILABLE, Outcome, WireError
 from actcd.client.settings import CallInfo, checked_token
 from actcd.proto import rpc_pb2 as rpc
@@ -107,6 +107,10 @@ class Line:
             return Exchange(self.channel, await self.channel.start(block, payload, last=last))
 
     async def _ask(self, method: Method, block: bytes, payload: bytes, deadline_s: float) -> bytes | Outcome:
+        if method.path in WAITING:
+            probed = await self._ask(RANGE, self._block(RANGE), PROBE, deadline_s)
+            if isinstance(probed, Outcome) and probed.code == DEADLINE_EXCEEDED:
+                return probed
         channel = self.channel
         try:
             call = await channel.start(block, payload, last=not method.has_request_stream)

@@ -127,6 +127,21 @@ def test_waiting_calls_outlast_an_abandoned_write_and_an_abandoned_lock(way, mak
         wait_for(lambda: list(relay.target.dump()) == [key.decode()], 40, "only the holder has a key")
 
 
+@pytest.mark.parametrize("way", ["grpc-proxy", pytest.param("direct", marks=pytest.mark.client)])
+def test_an_abandoned_lock_is_not_granted_later(way, make_client, relay, tmp_path):
+    store = relay.target.client
+    with ExitStack() as stack:
+        server = relay if way == "direct" else stack.enter_context(proxying(proxy_of(actcd(), way), tmp_path, [relay]))
+        client = stack.enter_context(make_client(server.endpoint, timeout=40, keepalive_time=1000))
+        stack.enter_context(client.watch("other"))  # keeps the connection open
+        store.delete(lock(client, store.grant_lease(1000)))  # opens the connection for locks
+        with relay.dropping_packets(), pytest.raises(OutcomeUnknown):
+            lock(client, store.grant_lease(1000), 1.5)
+        wait_for(lambda: not any(size for size, _ in relay.undelivered()), 60, "all packets have arrived")
+        key = lock(client, store.grant_lease(1000), 20)
+        assert list(relay.target.dump()) == [key.decode()]
+
+
 def test_the_member_learns_that_a_proxy_has_given_up_its_waiting_calls(relay, tmp_path):
     store = relay.target.client
     with (

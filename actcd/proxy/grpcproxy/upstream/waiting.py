@@ -11,11 +11,13 @@ import math
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.drivers.aio import now
+from actcd.client.methods import PROBE
 from actcd.client.outcome import Outcome, WireError
 from actcd.net.event_loop import drop_tracebacks
 from actcd.proxy.grpcproxy.errors import NO_CONNECTION
+from actcd.proxy.grpcproxy.methods import RANGE
 from actcd.proxy.grpcproxy.upstream.connections import CONNECT_TIMEOUT_S
-from actcd.proxy.grpcproxy.upstream.link import Link
+from actcd.proxy.grpcproxy.upstream.link import DEADLINE_EXCEEDED, Link
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -48,6 +50,8 @@ class WaitingCalls:
             return NOT_SENT
         self._calls_count += 1
         try:
+            if await link.ask(RANGE, PROBE, (), until_s) is DEADLINE_EXCEEDED:
+                return DEADLINE_EXCEEDED
             return await link.ask(method, body, metadata, until_s)
         finally:
             self._calls_count -= 1
