@@ -175,6 +175,21 @@ def test_the_first_lock_through_a_proxy_waits_for_its_only_member(relay, tmp_pat
         assert LockResponse.FromString(waiting.result()).key.startswith(b"held/")
 
 
+@pytest.mark.client
+def test_a_lock_waits_through_a_proxy_at_a_member_that_allows_few_pings(tmp_path):
+    with (
+        ThreadPoolExecutor() as pool,
+        Node(settings={"grpc-keepalive-min-time": "1h"}) as node,
+        proxying(proxy_of(actcd(), "grpc-proxy"), tmp_path, [node], "--dial-keepalive-timeout=6s") as proxy,
+        Client(proxy.endpoint) as client,
+    ):
+        key = lock(client, client.grant_lease(1000))
+        waiting = pool.submit(lock, client, client.grant_lease(1000))
+        assert not wait([waiting], 30).done  # five pings
+        client.delete(key)
+        assert waiting.result().startswith(b"held/")
+
+
 def test_a_killed_mirror_leaves_no_write(relay, tmp_path):
     node = relay.target
     node.client.put("from/first", "")

@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 IDLE_S_MAX: Final = 30.0
 """Seconds without a call after which the connection is replaced, because firewalls drop idle ones silently."""
+PROBE_EVERY_S: Final = 5.0
+"""Pause between reads while calls wait.  Members limit the PINGs between two responses, and close the connection."""
 NOT_SENT: Final = Outcome(NO_CONNECTION.code, NO_CONNECTION.message, refused=True)
 
 
@@ -40,6 +42,7 @@ class WaitingCalls:
         self._calls_count = 0
         self._used_s = 0.0
         self._is_retired = False
+        self._probing: asyncio.Task[None] | None = None
 
     async def ask(
         self, method: str, body: bytes, metadata: Metadata, until_s: float | None, *, may_leave: bool
@@ -49,12 +52,16 @@ class WaitingCalls:
         if link is None:
             return NOT_SENT
         self._calls_count += 1
+        self._probing = self._probing or asyncio.create_task(self._probe())
         try:
             if await link.ask(RANGE, PROBE, (), until_s) is DEADLINE_EXCEEDED:
                 return DEADLINE_EXCEEDED
             return await link.ask(method, body, metadata, until_s)
         finally:
             self._calls_count -= 1
+            if not self._calls_count and self._probing is not None:
+                self._probing.cancel()
+                self._probing = None
             self._used_s = now()
             self._close_if_done()
 
@@ -62,6 +69,11 @@ class WaitingCalls:
         """Close the connection after its last call.  There is no time limit, because a candidate may wait for days."""
         self._is_retired = True
         self._close_if_done()
+
+    async def _probe(self) -> None:
+        while self._link is not None:
+            await asyncio.sleep(PROBE_EVERY_S)
+            await self._link.ask(RANGE, PROBE, (), now() + PROBE_EVERY_S)
 
     def _close_if_done(self) -> None:
         if self._is_retired and self._link is not None and not self._calls_count:
