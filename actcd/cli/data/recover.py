@@ -139,7 +139,7 @@ def save_whole_log(config: Config, folder: SeatFolder, path: Path, end_index: in
                     continue
                 text = _text_of(error, copy, folder)
                 if isinstance(error, DamagedStore) and not store_damage:  # the log may reach back to the bootstrap
-                    store_damage = text
+                    store_damage, _, _advice = text.partition(". ")  # which may name this command
                     continue
                 raise NotUsable(_neither(store_damage, text, error) if store_damage else text) from error
             put_in_place(new, path)
@@ -156,7 +156,10 @@ def _text_of(error: Exception, copy: SeatFolder, folder: SeatFolder) -> str:
 
 def _neither(store_damage: str, text: str, error: Exception) -> str:
     reason = "it does not reach back to an empty store" if isinstance(error, InconsistentData) else text
-    return f"{store_damage}. The raft log cannot take the store's place: {reason}"
+    return (
+        f"{store_damage}. Put the file back, or use another member's data or a backup. The raft log cannot take the "
+        f"store's place: {reason}"
+    )
 
 
 def shortcomings(saved: Saved | None, folder: SeatFolder) -> Iterator[str]:
@@ -166,7 +169,7 @@ def shortcomings(saved: Saved | None, folder: SeatFolder) -> Iterator[str]:
     if saved is None:
         return
     if saved.store_damage:
-        yield f"The snapshot was made from the raft log alone: {printable(saved.store_damage.partition('. ')[0])}."
+        yield f"The snapshot was made from the raft log alone: {printable(saved.store_damage)}."
         yield "If the log has lost its end, too, later writes are missing: check that the revision is the expected one."
     if saved.hole_index:
         yield f"The log has a hole. The entries from {saved.hole_index} on are lost, even if they were acknowledged."

@@ -138,6 +138,7 @@ def test_a_damaged_value_is_rescued_from_a_log_that_has_all_writes(stopped):
     damage_a_value()
     refused = save(stopped)
     assert (refused.returncode, "does not reach back" in refused.stderr) == (1, True)
+    assert "snapshot save" not in refused.stderr
 
 
 def test_a_hole_in_the_log_is_cut_only_at_a_persons_word_or_without_syncs(make_server):
