@@ -208,3 +208,16 @@ def test_writers_with_one_name_do_not_fight_while_users_change(world):
         world.production.store.change_users(world.now_s, is_enabled=False)
         world.scheduler.run(0.5)
     assert read_claim(Access(world.bucket), 1).within_s <= 32, "it doubles each time a writer is displaced"
+
+
+def test_a_writer_that_starts_after_a_gap_makes_one_base_which_its_changes_continue(world):
+    world._end(world.writers)
+    store, objects = world.production.store, Access(world.bucket)
+    before = set(Archive(objects).newest().bases)
+    store.provision(world.now_s)
+    store.compacted = store.revision - 10
+    world._start("m0", world.production)
+    world.scheduler.run(30)
+    timeline = Archive(objects).newest()
+    (base,) = set(timeline.bases) - before
+    assert objects.segment(base.path).stamp.chain == objects.segment(timeline.changes[-1].path).stamp.chain

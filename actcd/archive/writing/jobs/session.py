@@ -77,6 +77,8 @@ class Session:
         self._fault_ms: int | None = None
         """The time since which the timeline cannot be restored."""
         self._ordered_base: m.MakeBase | None = None
+        self._compact_revision = 0 if tip.is_confirmed else None
+        """The store's last known compaction. None until the first probe, if the timeline's end is compacted."""
         self._is_uploader_ready = self._is_watch_waiting = self._is_checking = False
         self.is_ending = self._was_full = self._needs_choice = False
         spawn, maker = (
@@ -181,6 +183,7 @@ class Session:
                 self._skip(revision)
             case m.Compacted():
                 recorder.compacted(*message)
+                self._compact_revision = message.compact_revision
             case m.Probed():
                 self._take_probe(message)
             case m.BaseArchived():
@@ -212,7 +215,9 @@ class Session:
                 known = known._replace(digests=dict(sorted(known.digests.items())[-_COMPARED_AFTER_PAUSE:]))
             self._was_full = False
             self._watch.tell(m.Resume(known._replace(cluster_id=self._cluster_id)))
-        if recorder.needs_base:
+        # A gap begins a new chain, so later changes could not continue a base that was ordered before it.
+        expects_gap = self._compact_revision is None or self._compact_revision > recorder.next_revision
+        if recorder.needs_base and not expects_gap:
             self._order_base("the archive does not contain the whole state")
 
     def _cut(self) -> None:
@@ -266,6 +271,7 @@ class Session:
     def _take_probe(self, probe: m.Probed) -> None:
         recorder, now = self._recorder, self._world.clocks()
         self._position = probe.position
+        self._compact_revision = self._compact_revision or 0  # the job reports a compaction before its probe
         recorder.store_revision = max(recorder.store_revision, probe.revision)
         self._unreached[1:] = []
         self._unreached.append((probe.revision, probe.began_ms, now.wall_ms - (now.monotonic_ms - probe.began_ms)))
