@@ -3,6 +3,9 @@
 The last state of a timeline needs only its newest base and the changes after it. But segments sort by their first
 revision, and the one that continues the base may begin earlier. No merge crosses the start of an hour (upkeep.py), so
 the listing begins with the last segment before the base's hour.
+
+That misses a long segment which a displaced writer uploads late, over those of its successor. It matters only if it
+ends after all of them, and no writer continues the timeline. A restore with `--at now` lists all changes.
 """
 
 from __future__ import annotations
