@@ -227,7 +227,8 @@ def test_objects_outlast_a_passing_fault(program, fault, login, make_client, tmp
 
 ETCDCTL_MAY_FAIL = {
     troubles.no_leader: ("a_watch",),
-    # A release may go to that member, and so may the login before a watch resumes.
+    # A release may go to that member, and so may the login before a watch resumes. Even before the fault, etcdctl may
+    # use its token at a member that has not applied the login yet.
     troubles.hung_follower: ("a_lock", "a_waiting_lock", "a_leader", "a_watch", "a_listener", "a_mirror_from_it"),
 }
 """The rows that the control may fail, by fault. Any fault that interrupts a write also ends its mirror."""
@@ -261,11 +262,12 @@ def test_commands_outlast_a_passing_fault(program, fault, login, tmp_path, caplo
             rows |= {(name, each.__name__): each(shell) for each in COMMANDS}
         # Some faults last until these two have logged them.
         witnesses = [each(Scene(client, stage, pool, ttl, False)) for each in (a_cache, a_watch)]
-        for each in (*witnesses, *rows.values()):
+        for each in witnesses:
             next(each)
+        failures = {row: error for row, each in rows.items() if (error := pool.submit(next, each).exception())}
         fault(stage, caplog)
         checks = {row: pool.submit(next, each, None) for row, each in rows.items()}
-        failures = {row: error for row, check in checks.items() if (error := check.exception())}
+        failures |= {row: error for row, check in checks.items() if (error := check.exception())}
     excused = {("etcdctl", name) for name in ("a_mirror_to_it", *ETCDCTL_MAY_FAIL.get(fault, ()))}
     assert failures.keys() <= excused, "\n".join(f"{row}: {error!r}" for row, error in failures.items())
 
