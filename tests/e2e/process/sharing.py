@@ -19,14 +19,14 @@ from functools import partial
 from pathlib import PurePath
 from random import SystemRandom
 
-import plyvel
 import pykka
 
 from actcd.extension import ExtensionActor, guard, page
 from actcd.proto.rpc_pb2 import RangeRequest
+from actcd.storage.plyvel import DB
 
 VALUES = (int, float, str, bytes, type(None), range, Enum, PurePath, re.Pattern, SystemRandom, contextvars.Context)
-CODE = (type, types.ModuleType, types.CodeType, types.FrameType, type(RangeRequest.DESCRIPTOR), type(plyvel.repair_db))
+CODE = (type, types.ModuleType, types.CodeType, types.FrameType, type(RangeRequest.DESCRIPTOR), type(DB.close))
 ADDRESSES = (pykka.ActorRef, pykka.Actor, threading.Thread, asyncio.AbstractEventLoop)
 MAILBOXES = ("LoopMailbox", "ThreadMailbox", "LoopDispatcher", "ThreadDispatcher")
 HOLDERS = (
