@@ -98,9 +98,12 @@ def test_a_minority_serves_no_stale_reads(cluster: Cluster) -> None:
     cluster.isolate(old)
     wait_for(lambda: bool(put_or_nothing(others[0].endpoint, b"key", b"after")), 20.0, "the majority writes")
     with pytest.raises(grpc.RpcError):
-        put(old.endpoint, b"key", b"lost", timeout_s=2.0)
+        put(old.endpoint, b"other", timeout_s=2.0)  # it may take effect later if the leader is just stepping down
     with pytest.raises(grpc.RpcError):
         get(old.endpoint, b"key", timeout_s=2.0)
+    wait_for(lambda: old not in cluster.leaders(), 20.0, "the old leader has stepped down")
+    with pytest.raises(grpc.RpcError):
+        put(old.endpoint, b"key", b"lost", timeout_s=0.5)
     assert get(old.endpoint, b"key", serializable=True) == [b"before"]
     assert get(others[1].endpoint, b"key") == [b"after"]
     cluster.heal()
