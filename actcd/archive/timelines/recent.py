@@ -4,8 +4,8 @@ The last state of a timeline needs only its newest base and the changes after it
 revision, and the one that continues the base may begin earlier. No merge crosses the start of an hour (upkeep.py), so
 the listing begins with the last segment before the base's hour.
 
-That misses a long segment which a displaced writer uploads late, over those of its successor. It matters only if it
-ends after all of them, and no writer continues the timeline. A restore with `--at now` lists all changes.
+The listing can miss one kind of segment: a writer that has lost its lock may upload its backlog late, as one segment
+that begins before that hour. A restore then lacks the changes that only this segment has. `--at now` lists them all.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ WINDOW_BYTES: Final = 1 << 20
 RESETS_A_TURN: Final = 16
 """Streams that are cancelled in one turn.  All calls wait behind the events that resets cause in grpcio's queue."""
 WAITING_RESETS_PER_EXTRA: Final = 1000
-"""A turn sends one more reset for each this many that wait.  Otherwise streams could end faster than resets leave."""
+"""The number of waiting resets that adds one to RESETS_A_TURN, so that their queue cannot grow without a bound."""
 BROKEN: Final = Status(Code.UNAVAILABLE, "grpcio has ended the call")
 
 _HEADER_BYTES: Final = frames.FRAME_HEADER.size

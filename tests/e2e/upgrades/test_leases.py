@@ -40,7 +40,7 @@ def until(condition, what):
 
 
 class Leases(ExitStack):
-    """The leases of a user who is not root. Each seat has a client that uses no other seat."""
+    """The leases of a user who is not root. There is one client for each member, with only that endpoint."""
 
     def __init__(self, site, seats):
         super().__init__()
