@@ -28,6 +28,8 @@ ENCRYPTED_FORMAT = 2
 MAGIC = b"actcdseg"
 BLOCK_SIZE_BYTES = 1 << 20
 """A block of rows ends when its keys and values have this size."""
+CLOCK_BEHIND_MS_MAX = 3_600_000
+"""Recorded times stand still for at most this long. A clock that is set back further begins a new timeline."""
 AUTH_BUCKETS = ("auth", "authRoles", "authUsers")
 TRAILER = Struct("<QII")
 _COUNT = Struct("<I")

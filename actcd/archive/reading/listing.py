@@ -95,8 +95,7 @@ class Listing:
         """Return segments for the state at *revision* that belong together. Only their directories are checked."""
         found, faults = self.line(timeline).timeline, dict["Entry", str]()
         named = found.cover(revision)
-        with suppress(Unreadable):  # only to open them at the same time
-            list(self.each((named.base, *named.changes), lambda _: None))
+        self.prefetch((named.base, *named.changes))
         try:
             cover = intact_cover(found, revision, self.open, faults)
         except NotCovered as error:
@@ -141,6 +140,11 @@ class Listing:
                 self.warn(f"{entry.path} also has revision {revision}, but is in cold storage and was not compared")
             except DamagedSegment as error:
                 self.warn(f"{error}. If another store has written it, that store had its own revision {revision}")
+
+    def prefetch(self, entries: Sequence[Entry]) -> None:
+        """Open segments at the same time, so that `open` finds them in its cache. Unreadable ones raise only there."""
+        with suppress(Unreadable):
+            list(self.each(entries, lambda _: None))
 
     def each(self, entries: Sequence[Entry], read: Callable[[Segment], T]) -> Iterator[T]:
         """Yield the result of *read* for each segment, in order."""

@@ -7,16 +7,17 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.errors import ColdObject, DamagedSegment, Unreadable
-from actcd.archive.format.catalog import NotCovered
+from actcd.archive.format.catalog import NotCovered, Timeline
+from actcd.archive.format.layout import CLOCK_BEHIND_MS_MAX
 from actcd.archive.moments import show_moment
-from actcd.archive.timelines.upkeep import HOUR_MS
+from actcd.archive.timelines.upkeep import HOUR_MS, superseded
 from actcd.archive.timelines.writer_lock import Claim
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from actcd.archive.format.catalog import Entry, Timeline
-    from actcd.archive.format.layout import AuthMark
+    from actcd.archive.format.catalog import Entry
+    from actcd.archive.format.layout import AuthMark, ClockJump
     from actcd.archive.reading.listing import Listing
     from actcd.archive.timelines.lineage import Line
 
@@ -33,7 +34,7 @@ class Point(NamedTuple):
     requested_ms: int = 0
     """The requested time, if users or roles were changed after it at the same revision; otherwise 0."""
     clock_jump_ms: int = 0
-    """If the writer's clock jumped right after this state, which was found by its time: by how much."""
+    """If the writer's clock jumped right after this state, or later repeated the requested time: by how much."""
     complete_ms: int = 0
     """If the requested time is after the known end of the timeline: that end. The store may have had later changes."""
 
@@ -129,6 +130,7 @@ def point_at_time(listing: Listing, time_ms: int) -> Point:
         point = point._replace(requested_ms=time_ms)
     if time_ms > line.complete_ms:
         point = point._replace(complete_ms=line.complete_ms)
+    point = point._replace(clock_jump_ms=_clock_jump_ms(listing, timeline, revision, time_ms))
     following = [each for each in timeline.changes if each.first_revision <= revision + 1 <= each.last_revision]
     if not following:
         return point
@@ -137,8 +139,37 @@ def point_at_time(listing: Listing, time_ms: int) -> Point:
     except Unreadable:  # it would only add notes
         return point
     late = [each.last_revision for each in segment.late if each.last_revision > revision and each.since_ms <= time_ms]
-    jump_ms = sum(each.jump_ms for each in segment.clock_jumps if each.revision == revision + 1)
-    return point._replace(unsure_until=max(late, default=0), clock_jump_ms=jump_ms)
+    return point._replace(unsure_until=max(late, default=0))
+
+
+def _clock_jump_ms(listing: Listing, timeline: Timeline, revision: int, time_ms: int) -> int:
+    """Return the jump of the writer's clock that may have skipped or repeated *time_ms*; 0 if there is none."""
+    back_ms = 0
+    for jump in _clock_jumps(listing, timeline, revision, time_ms + CLOCK_BEHIND_MS_MAX):
+        if jump.revision == revision + 1:
+            return jump.jump_ms
+        if jump.jump_ms < 0:
+            back_ms -= jump.jump_ms  # steps add up, because recorded times stand still after the first one
+            if time_of(listing, timeline, jump.revision - 1) - back_ms <= time_ms:
+                return -back_ms
+    return 0
+
+
+def _clock_jumps(listing: Listing, timeline: Timeline, revision: int, until_ms: int) -> list[ClockJump]:
+    """Return the jumps after *revision* in order, at least those until *until_ms*.
+
+    A jump is recorded with the next change, however late that is.
+    """
+    last = max((each.last_revision for each in timeline.entries if each.time_ms <= until_ms), default=revision)
+    near = [each for each in timeline.changes if each.last_revision > revision and each.first_revision <= last + 1]
+    merged = superseded(Timeline(timeline.number, near))
+    entries = [each for each in near if each not in merged]
+    listing.prefetch(entries)
+    jumps: set[ClockJump] = set()
+    for entry in entries:
+        with suppress(Unreadable):  # the state does not need this segment
+            jumps.update(listing.open(entry).clock_jumps)
+    return sorted(each for each in jumps if each.revision > revision)
 
 
 def _damaged_and_disputed(listing: Listing, timeline: Timeline, revision: int, time_ms: int) -> list[Entry]:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import ArchiveError, BrokenTimeline
 from actcd.archive.format.catalog import AUTH
-from actcd.archive.format.layout import AuthMark, Stamp
+from actcd.archive.format.layout import CLOCK_BEHIND_MS_MAX, AuthMark, Stamp
 from actcd.archive.timelines.writer_lock import Progress
 from actcd.archive.writing.events import Received
 from actcd.archive.writing.jobs import messages as m
@@ -33,8 +33,6 @@ if TYPE_CHECKING:
     from actcd.archive.writing.error_log import ErrorLog
     from actcd.archive.writing.jobs.job import World
 
-_CLOCK_BEHIND_MS_MAX: Final = 3_600_000
-"""Recorded times stand still for at most this long. A clock that is set back further begins a new timeline."""
 _SILENT_MS_MAX: Final = 60_000
 """A watch that delivers nothing for this long, although the store has later revisions, ends the session."""
 _COMPARED_AFTER_PAUSE: Final = 2
@@ -276,7 +274,7 @@ class Session:
         self._unreached[1:] = []
         self._unreached.append((probe.revision, probe.began_ms, now.wall_ms - (now.monotonic_ms - probe.began_ms)))
         self._note_archived(0)
-        if (behind_ms := self._time_ms() - now.wall_ms) > _CLOCK_BEHIND_MS_MAX:
+        if (behind_ms := self._time_ms() - now.wall_ms) > CLOCK_BEHIND_MS_MAX:
             raise BrokenTimeline(f"the clock is {behind_ms // 1000} s behind the last time in the archive")
         if probe.revision <= recorder.received_revision or not recorder.is_flushed:
             self._received_ms = now.monotonic_ms
