@@ -95,7 +95,8 @@ class Listing:
         """Return segments for the state at *revision* that belong together. Only their directories are checked."""
         found, faults = self.line(timeline).timeline, dict["Entry", str]()
         named = found.cover(revision)
-        self.prefetch((named.base, *named.changes))
+        with suppress(Unreadable):  # only to open them at the same time
+            list(self.each((named.base, *named.changes), lambda _: None))
         try:
             cover = intact_cover(found, revision, self.open, faults)
         except NotCovered as error:
@@ -141,18 +142,18 @@ class Listing:
             except DamagedSegment as error:
                 self.warn(f"{error}. If another store has written it, that store had its own revision {revision}")
 
-    def prefetch(self, entries: Sequence[Entry]) -> None:
-        """Open segments at the same time, so that `open` finds them in its cache. Unreadable ones raise only there."""
-        with suppress(Unreadable):
-            list(self.each(entries, lambda _: None))
-
     def each(self, entries: Sequence[Entry], read: Callable[[Segment], T]) -> Iterator[T]:
         """Yield the result of *read* for each segment, in order."""
-        if min(len(entries), _REQUESTS_MAX) <= 1:
-            yield from (read(self.open(entry)) for entry in entries)
-            return
-        with ThreadPoolExecutor(_REQUESTS_MAX) as pool:
-            yield from pool.map(lambda entry: read(self.open(entry)), entries)
+        return in_parallel(lambda entry: read(self.open(entry)), entries)
+
+
+def in_parallel(read: Callable[[Entry], T], entries: Sequence[Entry]) -> Iterator[T]:
+    """Yield the result of *read* for each entry, in order."""
+    if min(len(entries), _REQUESTS_MAX) <= 1:
+        yield from map(read, entries)
+        return
+    with ThreadPoolExecutor(_REQUESTS_MAX) as pool:
+        yield from pool.map(read, entries)
 
 
 def _overlapping(timeline: Timeline, revision: int) -> list[Entry]:

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from contextlib import suppress
+from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.archive.errors import ColdObject, DamagedSegment, Unreadable
+from actcd.archive.errors import ColdObject, DamagedSegment, Denied, Unreadable
 from actcd.archive.format.catalog import NotCovered, Timeline
 from actcd.archive.format.layout import CLOCK_BEHIND_MS_MAX
 from actcd.archive.moments import show_moment
+from actcd.archive.reading.listing import in_parallel
 from actcd.archive.timelines.upkeep import HOUR_MS, superseded
 from actcd.archive.timelines.writer_lock import Claim
 
@@ -160,15 +162,17 @@ def _clock_jumps(listing: Listing, timeline: Timeline, revision: int, until_ms: 
 
     A jump is recorded with the next change, however late that is.
     """
+
+    def jumps_in(entry: Entry) -> Sequence[ClockJump]:
+        with suppress(Denied, Unreadable):  # the state does not need later segments
+            return listing.open(entry).clock_jumps
+        return ()
+
     last = max((each.last_revision for each in timeline.entries if each.time_ms <= until_ms), default=revision)
     near = [each for each in timeline.changes if each.last_revision > revision and each.first_revision <= last + 1]
     merged = superseded(Timeline(timeline.number, near))
     entries = [each for each in near if each not in merged]
-    listing.prefetch(entries)
-    jumps: set[ClockJump] = set()
-    for entry in entries:
-        with suppress(Unreadable):  # the state does not need this segment
-            jumps.update(listing.open(entry).clock_jumps)
+    jumps = set(chain.from_iterable(in_parallel(jumps_in, entries)))
     return sorted(each for each in jumps if each.revision > revision)
 
 

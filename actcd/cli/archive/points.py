@@ -84,7 +84,13 @@ def _uncertainties(point: Point) -> Iterator[str]:
             f"timeline {point.timeline} is known to be complete only until {show_moment(point.complete_ms)}. "
             "This is its last state: the cluster may have had later changes"
         )
-    if point.clock_jump_ms:
+    if point.clock_jump_ms < 0:
+        yield (
+            f"the writer's clock was set back by up to {-point.clock_jump_ms / 1000:.0f} s, so that time may have "
+            f"occurred twice. Revision {point.revision} is the state at its first occurrence: for a later state, find "
+            "its revision with `actcd archive history`, and use --revision"
+        )
+    elif point.clock_jump_ms:
         yield (
             f"the writer's clock jumped by {point.clock_jump_ms / 1000:+.0f} s after revision {point.revision}, "
             "so times around it are inexact: prefer --revision"

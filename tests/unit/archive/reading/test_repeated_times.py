@@ -5,19 +5,34 @@ from datetime import UTC, datetime
 import pytest
 
 from actcd.archive.buckets.objects import Folder
+from actcd.archive.errors import ColdObject, DamagedSegment, Denied
 from actcd.archive.format.catalog import CHANGES, Entry
 from actcd.archive.format.layout import Stamp
 from actcd.archive.reading.archive import Archive
 from actcd.archive.timelines.upkeep import MINUTE_MS
 from actcd.archive.writing.events import read_events
 from actcd.archive.writing.recorder import Now, Recorder, SteadyClock
+from actcd.cli.client import program
 from actcd.proto.kv_pb2 import Event, KeyValue
 from tests.support.archives import BEGAN_MS, Source
 
 
+class ObservedFolder(Folder):
+    def __init__(self, path):
+        super().__init__(path)
+        self.opened = []
+        self.errors = {}
+
+    def segment(self, path, size_bytes=0):
+        self.opened.append(path)
+        if path in self.errors:
+            raise self.errors[path](path)
+        return super().segment(path, size_bytes)
+
+
 def record(folder, minutes, steps, puts_per_segment=1):
-    """Archive a put at each of *minutes*. *steps* has the minutes by which the clock is set, by the minute before."""
-    objects = Folder(folder)
+    """Archive a put at each of *minutes*. *steps* maps a minute to the clock's step after it, in minutes."""
+    objects = ObservedFolder(folder)
     Source(objects).save()
     clock = SteadyClock()
     recorder = Recorder(1, {}, clock)
@@ -35,8 +50,12 @@ def record(folder, minutes, steps, puts_per_segment=1):
     return Archive(objects)
 
 
+def middle_of(minute):
+    return datetime.fromtimestamp(BEGAN_MS / 1000 + minute * 60 + 30, UTC)
+
+
 def point_in(archive, minute):
-    return archive.point(datetime.fromtimestamp(BEGAN_MS / 1000 + minute * 60 + 30, UTC))
+    return archive.point(middle_of(minute))
 
 
 @pytest.mark.parametrize("puts_per_segment", [1, 7, 1000])
@@ -61,14 +80,26 @@ def test_the_jump_is_found_if_the_next_change_comes_a_day_later(tmp_path):
     assert [point_in(archive, minute).clock_jump_ms for minute in (5, 12)] == [0, -10 * MINUTE_MS]
 
 
-def test_a_damaged_segment_hides_neither_the_state_nor_a_later_jump(tmp_path):
+@pytest.mark.parametrize("error", [ColdObject, DamagedSegment, Denied])
+def test_an_unreadable_segment_hides_neither_an_earlier_state_nor_a_later_jump(tmp_path, error):
     archive = record(tmp_path, range(1, 30), {20: -10})
-    (tmp_path / archive.catalog.newest.changes[16].path).write_bytes(b"damaged")
+    archive.objects.errors[archive.catalog.newest.changes[16].path] = error
     point = point_in(archive, 12)
     assert (point.revision, point.clock_jump_ms) == (13, -10 * MINUTE_MS)
 
 
-def test_only_the_segments_of_the_next_hour_are_read(tmp_path):
+def test_only_the_next_hour_is_read_and_only_once_even_if_it_exceeds_the_cache(tmp_path, monkeypatch):
+    monkeypatch.setattr("actcd.archive.reading.listing._SEGMENTS_OPEN_MAX", 8)
     archive = record(tmp_path, range(1, 200), {})
     point_in(archive, 10)
-    assert archive.listing.open.cache_info().currsize < 65
+    assert 60 <= len(archive.objects.opened) <= 65
+
+
+@pytest.mark.parametrize(
+    ("step", "minute", "note"),
+    [(-10, 12, "600 s, so that time may have occurred twice. Revision 13 "), (5, 22, "+300 s after revision 21")],
+)
+def test_commands_print_the_jump(tmp_path, capsys, step, minute, note):
+    record(tmp_path, range(1, 30), {20: step})
+    assert program.run(["archive", "get", str(tmp_path), "a", f"--at={middle_of(minute).isoformat()}"], {}) == 0
+    assert note in capsys.readouterr().err
