@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
+
+from google.protobuf.message import Message
 
 from actcd.proto import rpc_pb2 as rpc
-
-if TYPE_CHECKING:
-    from google.protobuf.message import Message
 
 
 class Method(NamedTuple):
@@ -71,11 +70,11 @@ AUTHENTICATE: Final = METHODS["Authenticate"]._replace(verb="log in as")
 
 WAITING: Final = frozenset(("/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"))
 """Paths of the calls that wait at the server.  They share no connection with writes, which may have to reset it."""
-PROBE: Final = rpc.RangeRequest(key=b"health", count_only=True, serializable=True).SerializeToString()
-"""A read that has to be answered, if only by a denial, before one of these calls is sent.
+PROBE: Final = Method("/grpc.health.v1.Health/Check", "check", Message, needs_leader=False, may_write=False)
+"""A call with an empty request that has to be answered, if only by an error, before one of these calls is sent.
 
 Without a reset, the kernel delivers an abandoned call after an outage, and the member grants a free lock before it gets
-the cancellation.  A PING would not do, because etcd limits their rate.
+the cancellation.  etcd limits the rate of PINGs, and a read would need permission and count towards rate limits.
 """
 
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.client.drivers.blocking import Channel, complete, now
 from actcd.client.errors import EtcdError, TooManyRequests, Unauthenticated, Unavailable, error_of
 from actcd.client.headers import checked_fields, request_block
-from actcd.client.methods import AUTHENTICATE, PROBE, RANGE, WAITING
+from actcd.client.methods import AUTHENTICATE, PROBE, WAITING
 from actcd.client.outcome import DEADLINE_EXCEEDED, UNAVAILABLE, Outcome, WireError
 from actcd.client.settings import CallInfo, checked_token
 from actcd.proto import rpc_pb2 as rpc
@@ -109,7 +109,7 @@ class Line:
 
     def _ask(self, method: Method, block: bytes, payload: bytes, deadline_s: float) -> bytes | Outcome:
         if method.path in WAITING:
-            probed = self._ask(RANGE, self._block(RANGE), PROBE, deadline_s)
+            probed = self._ask(PROBE, self._block(PROBE), b"", deadline_s)
             if isinstance(probed, Outcome) and probed.code == DEADLINE_EXCEEDED:
                 return probed
         channel = self.channel
@@ -131,7 +131,8 @@ class Line:
         self.unanswered_since_s = math.inf
         if answer is None:
             return Exchange(channel, call).outcome
-        self.has_answered = True
+        if method is not PROBE:  # it succeeds with any token
+            self.has_answered = True
         return answer
 
     def _block(self, method: Method) -> bytes:

@@ -4,6 +4,7 @@ import asyncio
 import socket
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import ExitStack, closing
+from urllib.request import urlopen
 
 import grpc
 import pytest
@@ -140,6 +141,21 @@ def test_an_abandoned_lock_is_not_granted_later(way, make_client, relay, tmp_pat
         wait_for(lambda: not any(size for size, _ in relay.undelivered()), 60, "all packets have arrived")
         key = lock(client, store.grant_lease(1000), 20)
         assert list(relay.target.dump()) == [key.decode()]
+
+
+@pytest.mark.parametrize("way", ["grpc-proxy", "direct"])
+def test_a_lock_counts_once_towards_a_rate_limit(way, make_client, tmp_path):
+    """Most of a burst is used by locks, so a limited call before each would exceed it."""
+    limit = {"address": "127.0.0.1", "requests-per-second": 60}
+    with Node(settings={"limits": [limit]}) as node, ExitStack() as stack:
+        server = node if way == "direct" else stack.enter_context(proxying(proxy_of(actcd(), way), tmp_path, [node]))
+        client = stack.enter_context(make_client(server.endpoint, timeout=40))
+        lease = client.grant_lease(1000)
+        for _ in range(45):
+            lock(client, lease)
+        with urlopen(f"{node.url}/metrics") as page:
+            counts = [float(line.split()[-1]) for line in page if line.startswith(b"actcd_limit_requests_total")]
+    assert counts == [0, 0], "no call was delayed or refused"
 
 
 def test_the_member_learns_that_a_proxy_has_given_up_its_waiting_calls(relay, tmp_path):

@@ -15,7 +15,6 @@ from actcd.client.methods import PROBE
 from actcd.client.outcome import Outcome, WireError
 from actcd.net.event_loop import drop_tracebacks
 from actcd.proxy.grpcproxy.errors import NO_CONNECTION
-from actcd.proxy.grpcproxy.methods import RANGE
 from actcd.proxy.grpcproxy.upstream.connections import CONNECT_TIMEOUT_S
 from actcd.proxy.grpcproxy.upstream.link import DEADLINE_EXCEEDED, Link
 
@@ -28,7 +27,7 @@ if TYPE_CHECKING:
 IDLE_S_MAX: Final = 30.0
 """Seconds without a call after which the connection is replaced, because firewalls drop idle ones silently."""
 PROBE_EVERY_S: Final = 5.0
-"""Pause between reads while calls wait.  Members limit the PINGs between two responses, and close the connection."""
+"""Pause between probes while calls wait.  Members limit the PINGs between two responses, and close the connection."""
 NOT_SENT: Final = Outcome(NO_CONNECTION.code, NO_CONNECTION.message, refused=True)
 
 
@@ -54,7 +53,7 @@ class WaitingCalls:
         self._calls_count += 1
         self._probing = self._probing or asyncio.create_task(self._probe())
         try:
-            if await link.ask(RANGE, PROBE, (), until_s) is DEADLINE_EXCEEDED:
+            if await link.ask(PROBE.path, b"", (), until_s) is DEADLINE_EXCEEDED:
                 return DEADLINE_EXCEEDED
             return await link.ask(method, body, metadata, until_s)
         finally:
@@ -73,7 +72,7 @@ class WaitingCalls:
     async def _probe(self) -> None:
         while self._link is not None:
             await asyncio.sleep(PROBE_EVERY_S)
-            await self._link.ask(RANGE, PROBE, (), now() + PROBE_EVERY_S)
+            await self._link.ask(PROBE.path, b"", (), now() + PROBE_EVERY_S)
 
     def _close_if_done(self) -> None:
         if self._is_retired and self._link is not None and not self._calls_count:
