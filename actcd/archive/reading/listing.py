@@ -144,16 +144,11 @@ class Listing:
 
     def each(self, entries: Sequence[Entry], read: Callable[[Segment], T]) -> Iterator[T]:
         """Yield the result of *read* for each segment, in order."""
-        return in_parallel(lambda entry: read(self.open(entry)), entries)
-
-
-def in_parallel(read: Callable[[Entry], T], entries: Sequence[Entry]) -> Iterator[T]:
-    """Yield the result of *read* for each entry, in order."""
-    if min(len(entries), _REQUESTS_MAX) <= 1:
-        yield from map(read, entries)
-        return
-    with ThreadPoolExecutor(_REQUESTS_MAX) as pool:
-        yield from pool.map(read, entries)
+        if min(len(entries), _REQUESTS_MAX) <= 1:
+            yield from (read(self.open(entry)) for entry in entries)
+            return
+        with ThreadPoolExecutor(_REQUESTS_MAX) as pool:
+            yield from pool.map(lambda entry: read(self.open(entry)), entries)
 
 
 def _overlapping(timeline: Timeline, revision: int) -> list[Entry]:

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from contextlib import suppress
-from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.archive.errors import ColdObject, DamagedSegment, Denied, Unreadable
+from actcd.archive.errors import ColdObject, DamagedSegment, NoSuchObject, ObjectsError, Unreadable
 from actcd.archive.format.catalog import NotCovered, Timeline
 from actcd.archive.format.layout import CLOCK_BEHIND_MS_MAX
 from actcd.archive.moments import show_moment
-from actcd.archive.reading.listing import in_parallel
 from actcd.archive.timelines.upkeep import HOUR_MS, superseded
 from actcd.archive.timelines.writer_lock import Claim
 
@@ -145,35 +143,39 @@ def point_at_time(listing: Listing, time_ms: int) -> Point:
 
 
 def _clock_jump_ms(listing: Listing, timeline: Timeline, revision: int, time_ms: int) -> int:
-    """Return the jump of the writer's clock that may have skipped or repeated *time_ms*; 0 if there is none."""
+    """Return the jump of the writer's clock that may have skipped or repeated *time_ms*; 0 if none is found.
+
+    The state does not need the later segments that record jumps, so an unreadable one only leads to a warning.
+    """
     back_ms = 0
-    for jump in _clock_jumps(listing, timeline, revision, time_ms + CLOCK_BEHIND_MS_MAX):
-        if jump.revision == revision + 1:
-            return jump.jump_ms
-        if jump.jump_ms < 0:
-            back_ms -= jump.jump_ms  # steps add up, because recorded times stand still after the first one
-            if time_of(listing, timeline, jump.revision - 1) - back_ms <= time_ms:
-                return -back_ms
+    try:
+        for jump in _clock_jumps(listing, timeline, revision, time_ms + CLOCK_BEHIND_MS_MAX):
+            if jump.revision == revision + 1:
+                return jump.jump_ms
+            if jump.jump_ms < 0:
+                back_ms -= jump.jump_ms  # steps add up, because recorded times stand still after the first one
+                if time_of(listing, timeline, jump.revision - 1) - back_ms <= time_ms:
+                    return -back_ms
+    except NoSuchObject:  # it was merged, so the caller lists again
+        raise
+    except (ObjectsError, Unreadable) as error:
+        listing.warn(f"could not check in later segments whether the writer's clock has repeated that time: {error}")
     return 0
 
 
-def _clock_jumps(listing: Listing, timeline: Timeline, revision: int, until_ms: int) -> list[ClockJump]:
-    """Return the jumps after *revision* in order, at least those until *until_ms*.
+def _clock_jumps(listing: Listing, timeline: Timeline, revision: int, until_ms: int) -> Iterator[ClockJump]:
+    """Yield the jumps after *revision* in order, at least those until *until_ms*.
 
     A jump is recorded with the next change, however late that is.
     """
-
-    def jumps_in(entry: Entry) -> Sequence[ClockJump]:
-        with suppress(Denied, Unreadable):  # the state does not need later segments
-            return listing.open(entry).clock_jumps
-        return ()
-
     last = max((each.last_revision for each in timeline.entries if each.time_ms <= until_ms), default=revision)
     near = [each for each in timeline.changes if each.last_revision > revision and each.first_revision <= last + 1]
     merged = superseded(Timeline(timeline.number, near))
-    entries = [each for each in near if each not in merged]
-    jumps = set(chain.from_iterable(in_parallel(jumps_in, entries)))
-    return sorted(each for each in jumps if each.revision > revision)
+    for jumps in listing.each([each for each in near if each not in merged], lambda segment: segment.clock_jumps):
+        for jump in jumps:
+            if jump.revision > revision:  # segments may overlap
+                revision = jump.revision
+                yield jump
 
 
 def _damaged_and_disputed(listing: Listing, timeline: Timeline, revision: int, time_ms: int) -> list[Entry]:

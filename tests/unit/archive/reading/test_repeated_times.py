@@ -1,15 +1,16 @@
 """A time that the writer's clock has shown twice selects its first occurrence, and the result names the jump."""
 
 from datetime import UTC, datetime
+from io import BytesIO
 
 import pytest
 
 from actcd.archive.buckets.objects import Folder
-from actcd.archive.errors import ColdObject, DamagedSegment, Denied
+from actcd.archive.errors import Busy, ColdObject, DamagedSegment, Denied, Disconnected, ObjectsError
 from actcd.archive.format.catalog import CHANGES, Entry
 from actcd.archive.format.layout import Stamp
 from actcd.archive.reading.archive import Archive
-from actcd.archive.timelines.upkeep import MINUTE_MS
+from actcd.archive.timelines.upkeep import MINUTE_MS, merge
 from actcd.archive.writing.events import read_events
 from actcd.archive.writing.recorder import Now, Recorder, SteadyClock
 from actcd.cli.client import program
@@ -80,12 +81,26 @@ def test_the_jump_is_found_if_the_next_change_comes_a_day_later(tmp_path):
     assert [point_in(archive, minute).clock_jump_ms for minute in (5, 12)] == [0, -10 * MINUTE_MS]
 
 
-@pytest.mark.parametrize("error", [ColdObject, DamagedSegment, Denied])
-def test_an_unreadable_segment_hides_neither_an_earlier_state_nor_a_later_jump(tmp_path, error):
-    archive = record(tmp_path, range(1, 30), {20: -10})
-    archive.objects.errors[archive.catalog.newest.changes[16].path] = error
+@pytest.mark.parametrize("error", [Busy, ColdObject, DamagedSegment, Denied, Disconnected, ObjectsError])
+@pytest.mark.parametrize(("index", "jump_ms", "warnings_count"), [(16, 0, 1), (25, -10 * MINUTE_MS, 0)])
+def test_an_unreadable_later_segment_only_warns_if_it_may_hide_a_jump(tmp_path, error, index, jump_ms, warnings_count):
+    archive, warnings = record(tmp_path, range(1, 30), {20: -10}), []
+    archive.listing.warn = warnings.append
+    path = archive.catalog.newest.changes[index].path
+    archive.objects.errors[path] = error
     point = point_in(archive, 12)
-    assert (point.revision, point.clock_jump_ms) == (13, -10 * MINUTE_MS)
+    assert (point.revision, point.clock_jump_ms) == (13, jump_ms)
+    assert [path in each for each in warnings] == [True] * warnings_count
+
+
+def test_the_jump_is_found_if_its_segment_was_merged_after_the_listing(tmp_path):
+    archive = record(tmp_path, range(1, 30), {20: -10})
+    objects, entries = archive.objects, archive.catalog.newest.changes[16:]
+    merged = BytesIO()
+    merge((objects.segment(each.path) for each in entries), merged.write)
+    objects.put(entries[-1]._replace(first_revision=entries[0].first_revision).path, merged.getvalue())
+    objects.delete(each.path for each in entries)
+    assert point_in(archive, 12).clock_jump_ms == -10 * MINUTE_MS
 
 
 def test_only_the_next_hour_is_read_and_only_once_even_if_it_exceeds_the_cache(tmp_path, monkeypatch):
