@@ -72,6 +72,11 @@ _JWS: Final = _jws()
 """Verifies signatures only.  The times are checked here, by the clock that is passed in; other claims do not matter."""
 
 
+def _bound(key: Any, algorithm: str) -> Any:
+    """Return *key* as PyJWT takes it: from 2.16 on, it warns of a key that is not bound to its algorithm."""
+    return jwt.Key.load(key, algorithm, jws=_JWS) if hasattr(jwt, "Key") else key
+
+
 class JwtKeys(NamedTuple):
     """Keys to sign and verify tokens."""
 
@@ -135,7 +140,8 @@ class JwtTokenProvider(StatelessTokenProvider):
         if keys.private is None:
             raise VerifyOnly
         claims = {"username": user, "revision": revision, "exp": int(self._wall_s() + self._ttl_s)}
-        return _JWS.encode(json.dumps(claims, separators=(",", ":")).encode(), keys.private, algorithm=keys.algorithm)
+        payload = json.dumps(claims, separators=(",", ":")).encode()
+        return _JWS.encode(payload, _bound(keys.private, keys.algorithm), algorithm=keys.algorithm)
 
     @override
     def identify(self, token: str, rules: AuthRules, now_s: float) -> AuthInfo | None:
@@ -167,7 +173,7 @@ class JwtTokenProvider(StatelessTokenProvider):
         try:
             if not _FORM.fullmatch(token):
                 return None
-            claims = json.loads(_JWS.decode(token, keys.public, algorithms=[keys.algorithm]))
+            claims = json.loads(_JWS.decode(token, _bound(keys.public, keys.algorithm), algorithms=[keys.algorithm]))
         except (jwt.PyJWTError, ValueError):
             return None  # ValueError: lone surrogates, or numbers with too many digits
         if not isinstance(claims, dict):

@@ -19,6 +19,7 @@ from actcd.proto import auth_pb2, election_pb2, lock_pb2
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.auth_client import PASSWORD, AuthClient
 from tests.e2e.auth_table import delete, get, put
+from tests.support.signed_tokens import hmac_key
 
 MARK: Final = b"hidden7f3a"
 SECRET: Final = b"secret/"
@@ -86,12 +87,12 @@ def simple_tokens(tokens: Mapping[str, str]) -> dict[str, str | None]:
 
 
 def signed(claims: Mapping[str, Any], key: bytes = JWT_KEY, algorithm: str = "HS256") -> str:
-    return jwt.encode(dict(claims), key, algorithm)
+    return jwt.encode(dict(claims), hmac_key(key, algorithm), algorithm)
 
 
 def signed_tokens(tokens: Mapping[str, str]) -> dict[str, str | None]:
     """Tokens that callers try where tokens are signed. Callers without the key must get no access."""
-    claims = jwt.decode(tokens["user"], JWT_KEY, ["HS256"])
+    claims = jwt.decode(tokens["user"], hmac_key(JWT_KEY), ["HS256"])
     root = {**claims, "username": "root"}
     head, body, signature = tokens["user"].split(".")
     roots_body = signed(root).split(".")[1]

@@ -17,6 +17,7 @@ from actcd.core.auth.rules import NO_RULES, AuthInfo
 from actcd.core.errors import VerifyOnly
 from actcd.services.tokens.jwt import CURVES, JwtTokenProvider, parse_keys
 from actcd.services.tokens.provider import JwtKeyError
+from tests.support.signed_tokens import hmac_key
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -89,7 +90,7 @@ def scheme(algorithm: str = "HS256") -> Scheme:
 
 def signed(claims: Mapping[str, object], secret: bytes = SECRET, algorithm: str = "HS256", **headers: Any) -> str:
     """Return a token that another program has signed."""
-    return jwt.encode(dict(claims), secret, algorithm=algorithm, headers=headers or None)
+    return jwt.encode(dict(claims), hmac_key(secret, algorithm), algorithm=algorithm, headers=headers or None)
 
 
 @pytest.mark.parametrize("algorithm", sorted(SIGN_METHODS))
