@@ -1,4 +1,4 @@
-"""Tokens as other programs sign them."""
+"""Keys with which tests sign and verify tokens, as other programs would."""
 
 import jwt
 from jwt.algorithms import HMACAlgorithm
