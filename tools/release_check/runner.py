@@ -6,12 +6,14 @@ import shutil
 import tempfile
 import time
 from collections.abc import Iterator, Sequence
-from concurrent.futures import FIRST_COMPLETED, CancelledError, Future, ThreadPoolExecutor, wait
+from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
+from queue import Empty, SimpleQueue
 from threading import Event
 from typing import Final, NamedTuple
 
+from actcd.waiting import wait_interruptibly
 from tools.release_check import results
 from tools.release_check.parts import Part
 from tools.release_check.processes import POLL_S, execute
@@ -95,16 +97,19 @@ def run_parts(parts: Sequence[Part], root: Path, scale: float, processors: float
     (root / FOLDER).mkdir(parents=True, exist_ok=True)
     waiting = list(parts)
     running: dict[Future[None], float] = {}
+    ended: SimpleQueue[Future[None]] = SimpleQueue()
     pool, cancelled = ThreadPoolExecutor(len(parts)), Event()
     try:
         while waiting or running:
             for part in waiting.copy():
                 if not running or sum(running.values()) + part.processors <= processors:
                     waiting.remove(part)
-                    running[pool.submit(run_part, part, root, scale, cancelled)] = part.processors
-            for ended in wait(running, return_when=FIRST_COMPLETED).done:
-                del running[ended]
-                ended.result()
+                    run = pool.submit(run_part, part, root, scale, cancelled)
+                    run.add_done_callback(ended.put)
+                    running[run] = part.processors
+            run = wait_interruptibly(ended.get, Empty)
+            del running[run]
+            run.result()
     finally:
         cancelled.set()
         pool.shutdown()

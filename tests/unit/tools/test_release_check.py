@@ -136,21 +136,29 @@ def test_a_part_that_hangs_has_failed(checkout, capsys, monkeypatch):
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_parts_end_with_the_check_and_leave_no_result(checkout, number, monkeypatch):
-    """One part hangs in its prerequisite, and the other waits for its turn to build that."""
+    """One part hangs in its prerequisite, and the other waits for its turn to build that.
+
+    The kernel may deliver a signal to any thread. Here it is never the main one, whose wait is thus not interrupted.
+    """
     monkeypatch.setenv("TMPDIR", str(checkout.root / "build"))
     os.mkfifo(checkout.root / "build/pipe")
     program = f"""
-import signal
+import os, signal, threading
 from tools.release_check.__main__ import Part, Path, main
 signal.signal(signal.SIGINT, signal.default_int_handler)
+threading.Thread(target=lambda: (os.read(0, 1), signal.raise_signal({number:d})), daemon=True).start()
 main([], Path({str(checkout.root)!r}), [Part(name, "suite", 0, needs=("hang",)) for name in "ab"])
 """
     with (
-        subprocess.Popen([sys.executable, "-c", program], cwd=ROOT) as check,
+        subprocess.Popen([sys.executable, "-c", program], cwd=ROOT, stdin=subprocess.PIPE) as check,
         (checkout.root / "build/pipe").open() as pipe,
     ):
         assert pipe.readline() == "began\n"
-        check.send_signal(number)
+        check.stdin.close()
+        try:
+            check.wait(60)
+        finally:
+            check.kill()
         assert pipe.read() == ""
     assert list((checkout.root / runner.FOLDER).glob("*.json")) == []
 
