@@ -15,9 +15,11 @@ from yaml import YAMLError
 from actcd.cli.tools.commands import BadArguments, Command, number_option, text_option
 from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import put_line
-from actcd.waiting import SIGNAL_POLL_S
+from actcd.waiting import SIGNAL_POLL_S, wait_interruptibly
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
     from actcd.cli.tools.commands import Invocation
 
 MEMBERS: Final = number_option("members", "Number of members", 3)
@@ -43,8 +45,7 @@ def _serve(given: Invocation) -> None:
         variables = {"ACTCD_CONTROL": control.url, **variables_for(endpoints, os.environ)}
         if given.program:
             environ = {name: value for name, value in (os.environ | variables).items() if variables.get(name) != ""}
-            ran = subprocess.run(given.program, env=environ, check=False)  # noqa: S603 - its user's own
-            sys.exit(ran.returncode)
+            sys.exit(_run(given.program, environ))
         # Not for programs: etcdctl fails if a variable and a flag contradict each other.
         variables["ETCDCTL_ENDPOINTS"] = endpoints
         put_line("\n".join(f"export {name}={value}" for name, value in variables.items()))
@@ -52,6 +53,15 @@ def _serve(given: Invocation) -> None:
         with suppress(KeyboardInterrupt):
             while True:  # signal.pause() would miss a signal that another thread receives
                 time.sleep(SIGNAL_POLL_S)
+
+
+def _run(program: Sequence[str], environ: Mapping[str, str]) -> int:
+    """Return the exit code of *program*.  After a signal, kill it and raise KeyboardInterrupt."""
+    with subprocess.Popen(program, env=environ) as process:  # noqa: S603 - its user's own
+        try:
+            return wait_interruptibly(process.wait, subprocess.TimeoutExpired)
+        finally:
+            process.kill()
 
 
 DEV = Command(
