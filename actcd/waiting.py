@@ -7,11 +7,13 @@ the wait ends, which is never if the handler is what should end it.
 
 from __future__ import annotations
 
+import math
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, TypeVar
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from threading import Event
 
 T = TypeVar("T")
 
@@ -24,3 +26,13 @@ def wait_interruptibly(wait: Callable[..., T], expired: type[Exception]) -> T:
     while True:
         with suppress(expired):
             return wait(timeout=SIGNAL_POLL_S)
+
+
+def wait_for_event(event: Event, timeout_s: float | None) -> bool:
+    """Like `event.wait(timeout_s)`.  It reads no clock, because the tests of a program may have frozen that."""
+    left_s = math.inf if timeout_s is None else timeout_s
+    while left_s > SIGNAL_POLL_S:
+        if event.wait(SIGNAL_POLL_S):
+            return True
+        left_s -= SIGNAL_POLL_S
+    return event.wait(left_s)

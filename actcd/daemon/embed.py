@@ -35,6 +35,7 @@ from actcd.daemon.server import REFUSALS, StartError, launch
 from actcd.daemon.temporary_folder import TemporaryFolder
 from actcd.daemon.wiring.extension_loader import find_extensions
 from actcd.net.ports import check_port, reserve_port
+from actcd.waiting import wait_for_event, wait_interruptibly
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -254,6 +255,7 @@ class Node(ManagedServer):
             _launched[self] = os.getpid()
             _at_exit.cover_this_process()
             self._thread.start()
+            wait_interruptibly(launched.exception, TimeoutError)  # not result(), which raises the start's own timeouts
             self._running = launched.result()
         except BaseException as error:
             self._finish()
@@ -265,7 +267,7 @@ class Node(ManagedServer):
 
     def wait_until_ready(self, timeout_s: float = READY_TIMEOUT_S) -> None:
         """Wait until it serves clients.  Raises NodeError or TimeoutError."""
-        if not self._ready.wait(timeout_s):
+        if not wait_for_event(self._ready, timeout_s):
             raise TimeoutError(f"the node {self.name} does not serve clients within {timeout_s} s")
         if self._error is not None:
             raise self._failure() from self._error
@@ -273,7 +275,7 @@ class Node(ManagedServer):
     def wait_until_stopped(self, timeout_s: float | None = None) -> bool:
         """Wait until it no longer serves, for any reason.  Return False if it still does after *timeout_s*."""
         self._is_awaited = True
-        return self._over.wait(timeout_s)
+        return wait_for_event(self._over, timeout_s)
 
     def stop(self) -> None:
         """Stop it gracefully.  No effect if it does not run.  Raises NodeError if it has crashed."""

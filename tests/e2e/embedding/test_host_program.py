@@ -114,6 +114,33 @@ def test_a_program_with_a_running_node_ends_and_keeps_its_writes(ending, tmp_pat
         assert [item.key for item in client.range(prefix="")] == ["acknowledged", "farewell"]
 
 
+CTRL_C = """
+def ctrl_c_after(wait=lambda: time.sleep(0.2)):
+    threading.Thread(target=lambda: (wait(), signal.raise_signal(signal.SIGINT)), daemon=True).start()
+"""
+WAITS = {
+    "discovery": """
+import socket
+silent = socket.create_server(("127.0.0.1", 0))
+discovery = {"token": "t", "client": {"endpoints": [f"http://127.0.0.1:{silent.getsockname()[1]}"]}}
+ctrl_c_after(silent.accept)
+with Node(settings={"initial-cluster": "", "discovery-config": discovery}):
+    pass
+""",
+    "majority": "node, absent = Cluster(2).nodes; node.launch(); ctrl_c_after(); node.wait_until_ready(3600)",
+    "stop": "node = Node().start(); ctrl_c_after(); node.wait_until_stopped()",
+}
+
+
+@pytest.mark.parametrize(
+    "wait", [pytest.param(name, marks=() if name == "stop" else pytest.mark.extended) for name in WAITS]
+)
+def test_ctrl_c_ends_a_wait_even_if_another_thread_receives_it(wait, tmp_path, monkeypatch):
+    exit_code, errors = run(CTRL_C + WAITS[wait], tmp_path, monkeypatch)
+    assert exit_code == -signal.SIGINT, errors
+    assert not list(tmp_path.iterdir())
+
+
 @pytest.mark.extended
 def test_a_program_with_a_running_cluster_ends_and_removes_its_temporary_data(tmp_path, monkeypatch):
     code = "write(Cluster().start().nodes[0]); assert sum(map(os.path.isdir, os.listdir())) == 3"
