@@ -53,8 +53,9 @@ def list_timeline(objects: Objects, number: int, first_revision: int | None = No
     bases = _entries(objects.list(f"{number:04}/{BASE}"))
     if first_revision is None:
         newest = max(bases, key=lambda each: (each.last_revision, each.time_ms), default=None)
-        first_revision = _start_before(objects, newest) if newest else 0
-    changes = _entries(objects.list(*changes_from(number, first_revision)))
+        first_revision, changes = _changes_around(objects, newest) if newest else (0, _changes(objects, number, 0))
+    else:
+        changes = _changes(objects, number, first_revision)
     auth = _entries(objects.list(f"{number:04}/{AUTH}"))  # last, so that it has the users of all those changes
     return Timeline(number, (*bases, *changes, *auth), listed_from=first_revision)
 
@@ -75,9 +76,24 @@ def _last_timeline(objects: Objects, page: Sequence[str]) -> int | None:
         page = objects.page(after=f"{last:04}/~")
 
 
-def _start_before(objects: Objects, base: Entry) -> int:
-    """Return the first revision of the last segment of changes that ends before *base* and its hour; 0 if none does."""
-    hour_ms = (base.time_ms - _MARGIN_MS) // upkeep.HOUR_MS * upkeep.HOUR_MS
+def _changes_around(objects: Objects, base: Entry) -> tuple[int, list[Entry]]:
+    """Return the revision at which the recent changes begin, and those changes."""
+    start = _start_before(objects, base, base.time_ms - _MARGIN_MS)
+    changes = _changes(objects, base.timeline, start)
+    if start and changes and not any(it.first_revision <= base.last_revision <= it.last_revision for it in changes):
+        # The first one may be a leftover part of a merged segment, which sorts before it.
+        start = _start_before(objects, base, min(it.time_ms for it in changes))
+        changes = _changes(objects, base.timeline, start)
+    return start, changes
+
+
+def _changes(objects: Objects, number: int, first_revision: int) -> list[Entry]:
+    return _entries(objects.list(*changes_from(number, first_revision)))
+
+
+def _start_before(objects: Objects, base: Entry, time_ms: int) -> int:
+    """Return the first revision of the last segment that ends before *base* and the hour of *time_ms*, or 0."""
+    hour_ms = time_ms // upkeep.HOUR_MS * upkeep.HOUR_MS
 
     def revision_if_old(path: str) -> int:
         entry = parse(path)

@@ -15,9 +15,12 @@ from tests.sim.archive.costs import assert_is_archived, costs_of, quiet_world
 from tests.sim.archive.rules import SimulationWithRules
 from tests.sim.archive.simulation import BASE_EVERY_S
 from tests.sim.archive.store import Endpoint
+from tests.support.samples import sampled
 
 INTERRUPTED = ("error", "the archive is interrupted")
 JOB_FAILED = ("warning", "a job of the archive has failed")
+LEFTOVERS = (944990679, 944990698)
+"""Seeds in which a part of the last merged segment is not deleted."""
 
 
 @pytest.fixture
@@ -44,8 +47,9 @@ def refuse_uploads(world, is_refused):
     return attempts
 
 
-def test_restores_are_right_and_alerts_are_true():
-    SimulationWithRules(3).run()
+@pytest.mark.parametrize("seed", sampled([3, *LEFTOVERS], 3))
+def test_restores_are_right_and_alerts_are_true(seed):
+    SimulationWithRules(seed).run()
 
 
 def test_old_days_cost_little():

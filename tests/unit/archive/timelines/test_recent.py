@@ -69,6 +69,20 @@ def test_the_last_state_includes_a_merged_segment_that_begins_before_its_base(tm
     assert len(archive.newest().changes) == 2
 
 
+def test_a_leftover_part_does_not_hide_its_merged_segment(bucket):
+    """The store is idle after that segment, which alone has the time of the last revision."""
+    source = write_hours(Access(bucket), 12)
+    time_ms = BEGAN_MS + 13 * HOUR_MS
+    first = source.write((b"first", b""))
+    source.save(source.write((b"second", b"")), time_ms)
+    source.write((b"third", b""))
+    source.save(first, time_ms + 1)
+    source.save(time_ms=time_ms + 24 * HOUR_MS)
+    archive = LastStates(source.objects)
+    assert archive.point(None) == Archive(source.objects).point(None)
+    assert len(archive.newest().changes) == 3
+
+
 @pytest.mark.parametrize("foreign", [".trash", "0003", "2026", "other"])
 @pytest.mark.parametrize("is_sorted", [True, False])
 def test_neither_foreign_objects_nor_an_unsorted_listing_hide_a_timeline(bucket, tmp_path, foreign, is_sorted):
