@@ -1,4 +1,6 @@
-"""List an archive without its old changes, of which a writer that may not delete leaves 100,000 a day.
+"""List an archive without its old segments of changes.
+
+A writer that has no permission to delete leaves 100,000 segments a day, so a complete listing can be slow.
 
 The last state of a timeline needs only its newest base and the changes after it. But segments sort by their first
 revision, and the one that continues the base may begin earlier. No merge crosses the start of an hour (upkeep.py), so
@@ -51,10 +53,11 @@ def list_recent(objects: Objects, earlier: Catalog | None = None) -> Catalog:
 def list_timeline(objects: Objects, number: int, first_revision: int | None = None) -> Timeline:
     """Return a timeline with the changes that begin at *first_revision* or later; by default, with the recent ones."""
     bases = _entries(objects.list(f"{number:04}/{BASE}"))
-    if first_revision is None:
-        newest = max(bases, key=lambda each: (each.last_revision, each.time_ms), default=None)
-        first_revision, changes = _changes_around(objects, newest) if newest else (0, _changes(objects, number, 0))
+    if first_revision is None and bases:
+        newest = max(bases, key=lambda each: (each.last_revision, each.time_ms))
+        first_revision, changes = _changes_around(objects, newest)
     else:
+        first_revision = first_revision or 0
         changes = _changes(objects, number, first_revision)
     auth = _entries(objects.list(f"{number:04}/{AUTH}"))  # last, so that it has the users of all those changes
     return Timeline(number, (*bases, *changes, *auth), listed_from=first_revision)
@@ -80,8 +83,9 @@ def _changes_around(objects: Objects, base: Entry) -> tuple[int, list[Entry]]:
     """Return the revision at which the recent changes begin, and those changes."""
     start = _start_before(objects, base, base.time_ms - _MARGIN_MS)
     changes = _changes(objects, base.timeline, start)
-    if start and changes and not any(it.first_revision <= base.last_revision <= it.last_revision for it in changes):
-        # The first one may be a leftover part of a merged segment, which sorts before it.
+    includes_base = any(it.first_revision <= base.last_revision <= it.last_revision for it in changes)
+    if start and changes and not includes_base:
+        # The first listed segment may be a leftover of a merge. The merged segment then sorts before it, in that hour.
         start = _start_before(objects, base, min(it.time_ms for it in changes))
         changes = _changes(objects, base.timeline, start)
     return start, changes
