@@ -162,13 +162,13 @@ class LevelDbBackend(ReopeningWriter):
             self._delete_rows(counted(keys, progress, "rows deleted"))
             self._merge_range(_FIRST_KEY, BEHIND_LAST_KEY)  # otherwise the deleted rows would count against the quota
 
-    def size_bytes(self) -> int:
+    def files_bytes(self) -> int:
         """Return the size of the current rows and record files."""
-        return self._rows_bytes() + self.log.size_bytes()
+        return self._rows_bytes() + self.log.files_bytes()
 
-    def size_in_use_bytes(self) -> int:
+    def files_in_use_bytes(self) -> int:
         """See Backend. Deleted rows count until a merge drops them."""
-        return self._rows_bytes() + self.log.size_in_use_bytes()
+        return self._rows_bytes() + self.log.files_in_use_bytes()
 
     def _rows_bytes(self) -> int:
         """Return the size of LevelDB's logs and current tables.

@@ -90,7 +90,7 @@ class StoreMaintenance:
 
     def report_size(self, asked: ReportStoreSize) -> None:
         applier, backend = self._applier, self._applier.store.backend
-        sizes = (backend.size_bytes(), backend.rewriting_bytes()) if asked.is_scarce else (applier.allocated_bytes, 0)
+        sizes = (backend.files_bytes(), backend.rewriting_bytes()) if asked.is_scarce else (applier.allocated_bytes, 0)
         asked.reply_to.tell(StoreSizeUpdate(sizes[0], sizes[1], applier.lacks_space))
 
     def _purge(self, now_s: float) -> None:
@@ -171,11 +171,11 @@ class StoreMaintenance:
 def purge_files(backend: Backend, *, measures: bool) -> int | None:
     """Delete obsolete files. Return the size of all others if *measures* is set."""
     backend.purge_obsolete_files()
-    return backend.size_bytes() if measures else None
+    return backend.files_bytes() if measures else None
 
 
 def defragment_store(backend: Backend) -> Defragmented:
     """Free the space of everything that was deleted, as far as the disk has room for the rewriting."""
-    before_bytes = backend.size_bytes()
+    before_bytes = backend.files_bytes()
     has_found_space = finds_space(backend.compact)
-    return Defragmented(before_bytes, backend.size_bytes(), has_found_space)
+    return Defragmented(before_bytes, backend.files_bytes(), has_found_space)

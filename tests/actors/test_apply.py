@@ -609,7 +609,7 @@ def test_sizes_are_measured_periodically() -> None:
     machine.tell(Tick(10.0))
     machine.work()
     measured = machine.applier.allocated_bytes
-    assert measured == machine.backend.size_bytes() > 0
+    assert measured == machine.backend.files_bytes() > 0
     machine.apply(machine.log.put(b"b"))
     machine.write()
     machine.tell(Tick(10.0 + MEASURE_S - 0.1))
@@ -913,7 +913,7 @@ def test_the_files_are_measured_on_request_only_while_space_is_scarce(machine: M
     machine.write()
     machine.applier.allocated_bytes = 1
     machine.tell(ReportStoreSize(machine.listener, is_scarce=False), ReportStoreSize(machine.listener, is_scarce=True))
-    assert [update.size_bytes for update in machine.of(StoreSizeUpdate)] == [1, machine.backend.size_bytes()]
+    assert [update.size_bytes for update in machine.of(StoreSizeUpdate)] == [1, machine.backend.files_bytes()]
 
 
 def test_the_store_is_marked_for_a_rebuild_on_request(machine: Machine) -> None:

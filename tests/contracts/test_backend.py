@@ -135,7 +135,7 @@ def test_sizes_agree_and_compacting_keeps_the_content(backend: Backend) -> None:
     _fill(backend)
     backend.write([(b"k1", None)])
     backend.compact()
-    assert 0 <= backend.size_in_use_bytes() <= backend.size_bytes()
+    assert 0 <= backend.files_in_use_bytes() <= backend.files_bytes()
     assert list(backend.scan_keys(b"k", b"l")) == [b"k0", b"k2", b"k3", b"k4"]
 
 
@@ -143,7 +143,7 @@ def test_compacting_releases_deleted_records(backend: Backend) -> None:
     """After that, a full store has space again, wherever the deleted records were."""
     _fill_widely(backend)
     backend.compact()
-    assert backend.size_bytes() < SMALL_BYTES
+    assert backend.files_bytes() < SMALL_BYTES
 
 
 def test_compacting_again_releases_records_that_a_snapshot_held(backend: Backend) -> None:
@@ -155,7 +155,7 @@ def test_compacting_again_releases_records_that_a_snapshot_held(backend: Backend
     backend.compact()
     del with_all
     backend.compact()
-    assert backend.size_bytes() < SMALL_BYTES
+    assert backend.files_bytes() < SMALL_BYTES
     assert [*backend.scan_keys(b"a", b"d"), *backend.scan_keys(b"e", b"zz")] == [b"between", b"zlast"]
 
 

@@ -242,9 +242,9 @@ def test_files_hold_at_most_twice_the_live_bytes_for_any_sizes_and_lifetimes(see
                 store.backend.collect_garbage()
             frames = [encode_frame(b"r" + at, kv) for at, kv in store.view().revisions()]
             live_bytes = sum(map(len, frames)) + 12 * len(frames) + 24 * len(log.segments)
-            assert log.size_in_use_bytes() == live_bytes
-            assert log.size_bytes() == pytest.approx(files_bytes(tmp_path), rel=0.02, abs=12 * len(log.segments[-1]))
-            assert log.size_bytes() <= 2 * live_bytes + file_bytes + 20_000
+            assert log.files_in_use_bytes() == live_bytes
+            assert log.files_bytes() == pytest.approx(files_bytes(tmp_path), rel=0.02, abs=12 * len(log.segments[-1]))
+            assert log.files_bytes() <= 2 * live_bytes + file_bytes + 20_000
     store.close()
 
 
@@ -259,11 +259,11 @@ def test_files_that_only_a_view_keeps_do_not_count_and_end_with_it(tmp_path):
     pair.disk.compaction_step(100)
     pair.disk.flush()
     pair.backend.compact()
-    assert log.size_bytes() == log.size_in_use_bytes()
-    assert files_bytes(tmp_path / "db") > 10 * log.size_bytes()
+    assert log.files_bytes() == log.files_in_use_bytes()
+    assert files_bytes(tmp_path / "db") > 10 * log.files_bytes()
     del view
     pair.backend.collect_garbage()
-    assert files_bytes(tmp_path / "db") < 2 * log.size_bytes()
+    assert files_bytes(tmp_path / "db") < 2 * log.files_bytes()
     pair.backend.close()
 
 

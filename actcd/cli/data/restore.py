@@ -158,7 +158,7 @@ def _restore(options: RestoreOptions, store: Path, fs: FileSystem, progress: Rep
             applier.store.revision,
             sum(row != CURRENT for row in counted(live_rows, progress, "keys counted")),
             len(applier.leases),
-            backend.size_bytes(),
+            backend.files_bytes(),
             tuple(_notes(options, applier, imported.unknown_buckets, newer_version, kept_version)),
         )
         snapshot = applier.raft_snapshot()

@@ -35,12 +35,12 @@ def _defrag(given: Invocation) -> None:
     with interruptible(), lock_store(place, given[LOCK_TIMEOUT], change=True), Progress() as progress:
         ReserveFile(place.store.with_name("reserve"), PosixFileSystem()).give_up()  # the next start creates it again
         with open_to_change(place, given[WAL_DIR]) as backend:
-            before = backend.size_bytes()
+            before = backend.files_bytes()
             for done, (start, stop) in enumerate(pairwise([None, *_BORDERS, None])):
                 backend.compact(start, stop)
                 progress("ranges", done + 1, len(_BORDERS) + 1)
         with open_to_change(place, given[WAL_DIR]) as backend:  # opening the store removes unused files
-            after = backend.size_bytes()
+            after = backend.files_bytes()
     if given[_WRITE_OUT] == "json":
         put_line(json.dumps({"sizeBefore": before, "sizeAfter": after}, separators=(",", ":")))
     else:

@@ -255,8 +255,8 @@ class Applier:
     def sizes(self) -> tuple[int, int]:
         """Return the size of the store's files and the part of it that is in use, in bytes."""
         backend = self.store.backend
-        size_bytes = backend.size_bytes()
-        return size_bytes, min(backend.size_in_use_bytes(), size_bytes)  # other threads write meanwhile
+        size_bytes = backend.files_bytes()
+        return size_bytes, min(backend.files_in_use_bytes(), size_bytes)  # other threads write meanwhile
 
     def raft_snapshot(self) -> Snapshot:
         """Return the raft snapshot of the applied state."""

@@ -171,11 +171,11 @@ class Backend(Reader, Protocol):
         People delete files named *.log, so that log should not have the only copy of a write.
         """
 
-    def size_bytes(self) -> int:
+    def files_bytes(self) -> int:
         """Return the size of the current map on disk, without files that only snapshots or a running rewrite use."""
 
-    def size_in_use_bytes(self) -> int:
-        """Return an estimate of the size without garbage, which is at most size_bytes()."""
+    def files_in_use_bytes(self) -> int:
+        """Return an estimate of the size without garbage, which is at most files_bytes()."""
 
     def rewriting_bytes(self) -> int:
         """Return how much of the map may currently be rewritten, before the old files are deleted."""
@@ -377,12 +377,12 @@ class MemoryBackend(MemoryReader, Backend):
         self._shared = True
 
     @override
-    def size_bytes(self) -> int:
+    def files_bytes(self) -> int:
         return sum(len(key) + len(value) for key, value in self._items.items())
 
     @override
-    def size_in_use_bytes(self) -> int:
-        return self.size_bytes()
+    def files_in_use_bytes(self) -> int:
+        return self.files_bytes()
 
     @override
     def rewriting_bytes(self) -> int:

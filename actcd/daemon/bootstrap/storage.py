@@ -232,7 +232,7 @@ def _stand_up(
     if recovered.lost:
         store = _apply_lost(recovered.lost, applier, logger)
     # a store that has reached its quota remains full after a restart
-    applier.allocated_bytes = store.backend.size_bytes()
+    applier.allocated_bytes = store.backend.files_bytes()
     _check_cluster(applier.cluster, RELEASES[config.own.emulated_version])
     if config.seats.members:
         _check_name(applier.cluster, metadata, config, directory)
@@ -282,13 +282,13 @@ def defragment(backend: Backend, threshold_megabytes: int, logger: structlog.std
     """Return unused space to the file system if it is at least *threshold_megabytes*; 0 disables this."""
     if not threshold_megabytes:
         return
-    before_bytes = backend.size_bytes()
-    unused_bytes = before_bytes - backend.size_in_use_bytes()
+    before_bytes = backend.files_bytes()
+    unused_bytes = before_bytes - backend.files_in_use_bytes()
     if unused_bytes < threshold_megabytes << 20:
         logger.info("skipping defragmentation", unused_bytes=unused_bytes, threshold_megabytes=threshold_megabytes)
         return
     finds_space(backend.compact)
-    logger.info("finished defragmenting directory", before_bytes=before_bytes, after_bytes=backend.size_bytes())
+    logger.info("finished defragmenting directory", before_bytes=before_bytes, after_bytes=backend.files_bytes())
 
 
 def _begin(config: Config, folder: Path, env: BootstrapEnv) -> _Recovered:

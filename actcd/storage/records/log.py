@@ -203,11 +203,11 @@ class RecordLog:
             path.with_suffix(INDEX_SUFFIX).unlink(missing_ok=True)
             delete_in_pieces(path, missing_ok=True)
 
-    def size_bytes(self) -> int:
+    def files_bytes(self) -> int:
         """Return the size of the current files, without those that only old readers use."""
         return sum([segment.size_bytes for segment in self.segments])
 
-    def size_in_use_bytes(self) -> int:
+    def files_in_use_bytes(self) -> int:
         """Return the size of the records that are not removed."""
         return sum([segment.live_bytes for segment in self.segments])
 

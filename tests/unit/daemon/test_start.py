@@ -24,10 +24,10 @@ class Sparse(MemoryBackend):
         self.unused_bytes = unused_bytes
         self.compactions = 0
 
-    def size_bytes(self) -> int:
+    def files_bytes(self) -> int:
         return 10 * MEGABYTE + self.unused_bytes
 
-    def size_in_use_bytes(self) -> int:
+    def files_in_use_bytes(self) -> int:
         return 10 * MEGABYTE
 
     def compact(self, start: bytes | None = None, stop: bytes | None = None) -> None:

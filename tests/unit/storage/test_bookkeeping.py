@@ -84,10 +84,10 @@ def test_the_name_of_the_new_manifest_is_durable_before_any_write(tmp_path, monk
 
 
 def test_the_files_do_not_count_as_data_and_a_long_log_is_deleted(backend, tmp_path):
-    size_bytes = backend.size_bytes()
+    size_bytes = backend.files_bytes()
     with (tmp_path / "LOG").open("ab") as log:
         log.write(bytes(2 * LIMIT_BYTES))
-    assert backend.size_bytes() == size_bytes
+    assert backend.files_bytes() == size_bytes
     keep_up(backend)
     keep_up(backend)
     assert sum(path.stat().st_size for path in tmp_path.glob("LOG*")) < LIMIT_BYTES

@@ -218,4 +218,4 @@ def test_a_log_that_leveldb_deletes_after_its_listing_fails_no_write_on_a_nearly
         monkeypatch.setattr(DISK, "free_bytes", lambda _: 10 << 20)
         backend.write([(b"c1", b"1")], sync=True)
         assert (backend.get(b"c1"), list(tmp_path.glob("db/*.ldb"))) == (b"1", [])
-        assert backend.size_bytes() == max(tmp_path.glob("db/*.log")).stat().st_size
+        assert backend.files_bytes() == max(tmp_path.glob("db/*.log")).stat().st_size

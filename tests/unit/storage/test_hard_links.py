@@ -82,7 +82,7 @@ def test_the_files_of_an_open_store_have_hard_links(tmp_path: Path) -> None:
     files = [path for path in tmp_path.iterdir() if path.is_file()]
     backend.purge_obsolete_files()
     assert _names(tmp_path / FOLDER_NAME) == {path.name for path in files if path.suffix in {".ldb", ".log"}}
-    assert backend.size_bytes() == sum(path.stat().st_size for path in files if path.suffix in {".ldb", ".log"})
+    assert backend.files_bytes() == sum(path.stat().st_size for path in files if path.suffix in {".ldb", ".log"})
     backend.close()
     assert not (tmp_path / FOLDER_NAME).exists()
     again = open_leveldb(tmp_path)

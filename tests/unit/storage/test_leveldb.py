@@ -96,7 +96,7 @@ def test_one_table_at_the_top_may_be_merged_with_all_below_it(tmp_path: Path) ->
         for table in range(2):
             backend.write([(b"%03d" % key, os.urandom(10_000)) for key in range(table, 300, 2)])
             backend.compact()
-        merged_bytes = backend.size_in_use_bytes()
+        merged_bytes = backend.files_in_use_bytes()
         backend.write([(b"000", os.urandom(1000)), (b"299", os.urandom(1000))])
         backend.close()  # opening turns its log into a table of level 0
         backend = open_leveldb(tmp_path)

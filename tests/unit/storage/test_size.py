@@ -40,7 +40,7 @@ def compact(store):
 def filled_bytes(store, value):
     put(store, KEYS, value)
     store.backend.compact()
-    return store.backend.size_bytes()
+    return store.backend.files_bytes()
 
 
 @SHAPES
@@ -50,7 +50,7 @@ def test_a_defragmentation_beside_a_reader_returns_to_the_size_of_the_data(store
     put(store, KEYS[::5], value)
     compact(store)
     store.backend.compact()
-    assert store.backend.size_bytes() == pytest.approx(before_bytes, rel=0.05)
+    assert store.backend.files_bytes() == pytest.approx(before_bytes, rel=0.05)
     assert len(list(view.revisions())) == len(KEYS)
 
 
@@ -60,7 +60,7 @@ def test_an_installed_snapshot_has_the_size_of_its_source(store, value, tmp_path
     view = store.view().pin()
     export(view, tmp_path / "snapshot")
     replace_store(tmp_path / "snapshot", store.backend, b"{}")
-    assert store.backend.size_bytes() == pytest.approx(before_bytes, rel=0.05)
+    assert store.backend.files_bytes() == pytest.approx(before_bytes, rel=0.05)
     assert len(list(view.revisions())) == len(KEYS)
 
 
@@ -78,13 +78,13 @@ def test_scattered_overwrites_do_not_fill_the_rest_of_the_quota(store):
     keys, value, chance = KEYS[:300], bytes(5000), Random(1)
     put(store, keys, value)
     backend = store.backend
-    quota_bytes = backend.size_bytes() / 0.8
+    quota_bytes = backend.files_bytes() / 0.8
     for _ in range(30):
         put(store, chance.sample(keys, 6), value)
-        assert backend.size_bytes() < quota_bytes
+        assert backend.files_bytes() < quota_bytes
         compact(store)
         for _ in backend.log.segments:
-            backend.collect_garbage(backend.size_bytes() / quota_bytes)
+            backend.collect_garbage(backend.files_bytes() / quota_bytes)
 
 
 @pytest.mark.usefixtures("small_files")
