@@ -132,7 +132,7 @@ class SimMember:
         self._dies_with_power = False
         self.fs = cluster.planted.files(self._fuse, self._spend_sync)
         self.backend = cluster.planted.store(self._fuse, self._wait_for_store, self._spend_sync)
-        self.fs.store_bytes = self.backend.size_bytes
+        self.fs.store_bytes = self.backend.files_bytes
         self._checks = cluster.checks.store_of(self.name, self.backend)
         root = Path("/data")
         self._directory = DataDirectory(root, root / "member" / "wal", Content.EMPTY, -1)
