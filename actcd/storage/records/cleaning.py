@@ -21,10 +21,13 @@ GARBAGE_SHARE_MIN: Final = 0.5
 """A file is rewritten when at least this fraction of its bytes is removed. So the files have at most twice the live
 bytes, and each byte is copied once at most, on average."""
 FULL_GARBAGE_SHARE_MIN: Final = 0.1
-"""The same fraction in a store at its quota. A rewrite then copies up to nine bytes to free one."""
+"""The same fraction when the files are as large as the quota. A rewrite then copies up to nine bytes to free one."""
 DYING_GARBAGE_SHARE_MIN: Final = 0.9
 """The fraction of removed bytes at which a file is rewritten while a compaction is still removing its records. It is
 higher, because the copied records may be removed next."""
+_JOINING_FACTOR: Final = 2
+"""A neighbour with garbage joins a rewrite only if its live share is at most this multiple of the chosen file's. So a
+file that is freed without copying does not wait for a slow one."""
 SMALL_SIZE_BYTES: Final = 4 << 20
 """Files with less live data than this are merged with a neighbour that is rewritten, because few of many revisions
 remain permanently. Under churn, this copies at most an eighth of a file for each new one."""
@@ -41,9 +44,10 @@ _POSITIONS_BETWEEN_RESTS: Final = 512
 
 
 def tolerated_garbage_share(fullness: float) -> float:
-    """Return the fraction of removed bytes at which a file is rewritten, in a store that uses this part of its quota.
+    """Return the fraction of removed bytes at which a file is rewritten, if the files are this part of the quota.
 
-    It is twice the unused part, within the two limits, so that removed records do not fill the rest of the quota.
+    It is twice the remaining part, within the two limits. The quota does not limit the files, but disks are sized by
+    it, so removed records should not take them beyond it.
     """
     return min(max(2 * (1 - fullness), FULL_GARBAGE_SHARE_MIN), GARBAGE_SHARE_MIN)
 
@@ -53,29 +57,45 @@ def choose(
 ) -> list[RecordSegment]:
     """Return neighbouring files that should be rewritten as one of limited size; empty if there are none.
 
-    The disk has *free_bytes*. *dying* has the numbers of the files that have just lost records.
+    They include the file with the largest share of garbage. The disk has *free_bytes*. *dying* has the numbers of the
+    files that have just lost records.
     """
     small_bytes = min(SMALL_SIZE_BYTES, free_bytes // _FREE_PER_SMALL_BYTE)
+    wanted = {each for each in segments if each.is_complete and each.live_bytes < small_bytes}
+    due = [each for each in segments if _is_due(each, garbage_share, dying)]
+    if not due:
+        return max([run for run in _runs(segments, wanted) if len(run) >= SMALL_FILES_MAX], key=len, default=[])
+    best = min(due, key=_live_share)
+    wanted.update([each for each in due if _live_share(each) <= _JOINING_FACTOR * _live_share(best)])
+    [run] = [run for run in _runs(segments, wanted) if best in run]
+    return run
+
+
+def _is_due(segment: RecordSegment, garbage_share: float, dying: Collection[int]) -> bool:
+    share = DYING_GARBAGE_SHARE_MIN if segment.number in dying else garbage_share
+    has_garbage = segment.is_complete and segment.dead.records_count > 0
+    return has_garbage and segment.live_bytes <= (1 - share) * segment.size_bytes
+
+
+def _live_share(segment: RecordSegment) -> float:
+    return segment.live_bytes / segment.size_bytes
+
+
+def _runs(segments: Sequence[RecordSegment], wanted: set[RecordSegment]) -> list[list[RecordSegment]]:
+    """Return the *wanted* files in lists of neighbours whose live records fit into one file."""
+    runs: list[list[RecordSegment]] = []
     run: list[RecordSegment] = []
-    worthwhile = False
     live_bytes = 0
     for segment in segments:
-        share = DYING_GARBAGE_SHARE_MIN if segment.number in dying else garbage_share
-        is_garbage = segment.dead.records_count > 0 and segment.live_bytes <= (1 - share) * segment.size_bytes
-        is_wanted = segment.is_complete and (is_garbage or segment.live_bytes < small_bytes)
-        if run and not (
-            is_wanted
-            and live_bytes + segment.live_bytes <= SEGMENT_SIZE_BYTES
-            and segment.last - run[0].first < SPAN_MAX
-        ):
-            if worthwhile:
-                return run
-            run, live_bytes = [], 0
-        if is_wanted:
+        if segment not in wanted:
+            run = []
+        elif run and live_bytes + segment.live_bytes <= SEGMENT_SIZE_BYTES and segment.last - run[0].first < SPAN_MAX:
             run.append(segment)
             live_bytes += segment.live_bytes
-            worthwhile = worthwhile or is_garbage or len(run) == SMALL_FILES_MAX
-    return run if worthwhile else []
+        else:
+            run, live_bytes = [segment], segment.live_bytes
+            runs.append(run)
+    return runs
 
 
 def rewrite(
