@@ -1,4 +1,4 @@
-"""DiskSpaceActor: handles a disk that fills up, and warns of a store that fills its quota.
+"""DiskSpaceActor: handles a disk that fills up, and warns before the disk or the quota is full.
 
 On each tick, it measures the free space, and sends the resulting limits to the listeners and the raft core.
 core/alarms/disk_space.py decides on them.
@@ -28,6 +28,7 @@ from actcd.actors.messages.wal import DropOldSegments, ObserveDiskFull
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, SCARCE_GROWTH_BYTES
+from actcd.core.alarms.space_warning import SpaceWarning
 from actcd.core.metrics import Sample
 from actcd.override import override
 
@@ -69,6 +70,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         super().__init__(dispatcher)
         self._bounds = bounds
         self._quota = quota
+        self._space_warning = SpaceWarning()
         self._reserve = reserve
         self._log_free_bytes = log_free_bytes
         self._is_published = is_published
@@ -81,7 +83,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._writers_count = 0
         self._reported = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
         self._log_space_reported = BOUNDLESS_BYTES
-        self._store = StoreSizeUpdate(0, 0)
+        self._store = StoreSizeUpdate(0, 0, 0)
         self._log_failed = self._measured_after_failure = False
         self._log_is_full = False
         """Whether a write of the log failed again after a measurement, which releases reserved space if needed."""
@@ -100,7 +102,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 self._measure(is_scarce=self._reported.growth_bytes < BOUNDLESS_BYTES)
             case StoreSizeUpdate():
                 self._store = message
-                self._warn_of_quota(message.size_bytes)
+                self._warn_of_quota(message.data_bytes)
             case UnappliedEntries():
                 self._update(message)
             case DiskFullUpdate():
@@ -111,7 +113,8 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 self._reserving = False
             case Collect():
                 refuses = Sample("actcd_disk_refuses_growth", int(self._reported.refuses_growth))
-                message.reply_to.tell(Collected(message.round, [refuses]))
+                missing = Sample("actcd_disk_missing_bytes", self._space_warning.missing_bytes)
+                message.reply_to.tell(Collected(message.round, [refuses, missing]))
             case ObserveDiskSpace():
                 self._observers.append(message.observer)
                 self._writers_count += message.writes
@@ -129,6 +132,15 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 advice=self._quota.advice,
             )
 
+    def _warn_of_space(self, spare_bytes: int) -> None:
+        if self._space_warning.update(spare_bytes=spare_bytes, needed_bytes=self._store.returning_bytes):
+            self._logger.warning(
+                "the disk has too little free space for a return by snapshot",
+                missing_bytes=self._space_warning.missing_bytes,
+                files_bytes=self._store.files_bytes,
+                advice="enlarge the disk or remove other files from it, or delete keys and compact",
+            )
+
     def _measure(self, *, is_scarce: bool) -> None:
         # Each actor measures its own part and sends the result back.
         self._apply.tell(ReportStoreSize(self.actor_ref, is_scarce))
@@ -141,7 +153,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         held_bytes, free_bytes = measured
         log_free_bytes = self._log_free_bytes()
         space = self._bounds.update(
-            store_bytes=self._store.size_bytes,
+            store_bytes=self._store.files_bytes,
             rewriting_bytes=self._store.rewriting_bytes,
             free_bytes=free_bytes,
             held_bytes=held_bytes,
@@ -149,6 +161,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
             alone=unapplied.alone,
             log_free_bytes=log_free_bytes,
         )
+        self._warn_of_space(space.spare_bytes)
         self._reserve.kept_bytes = space.start_bytes
         self._resize_reserve(held_bytes, space.reserve_bytes)
         if space.growth_bytes < SCARCE_GROWTH_BYTES:

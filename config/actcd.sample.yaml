@@ -37,7 +37,7 @@
 #max-wals: 5
 # Whether to lock the process's memory in RAM.
 #memory-mlock: false
-# Size of the store at which the NOSPACE alarm is raised (0 means 2 GiB, less than 0 means never).
+# Size of data and history at which NOSPACE is raised (0 means 2 GiB, less than 0 means never).
 #quota-backend-bytes: 0
 # Accepted for compatibility with etcd; LevelDB has no freelist.
 #backend-bbolt-freelist-type: map

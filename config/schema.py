@@ -130,7 +130,7 @@ class MemberSettings(NamedTuple):
         "quota-backend-bytes",
         SIGNED,
         0,
-        "Size of the store at which the NOSPACE alarm is raised (0 means 2 GiB, less than 0 means never).",
+        "Size of data and history at which NOSPACE is raised (0 means 2 GiB, less than 0 means never).",
         zero_means=2 * 1024**3,
     )
     backend_bbolt_freelist_type: str = setting(

@@ -231,8 +231,8 @@ class Queries(Protocol):
         While its disk is nearly full, this member's own NOSPACE alarm is included, even if the cluster has none.
         """
 
-    def sizes(self, then: Callable[[tuple[int, int]], None]) -> None:
-        """Call *then* with the size of the store's files, and the part that is in use, in bytes."""
+    def data_size(self, then: Callable[[int], None]) -> None:
+        """Call *then* with the size that the quota limits, in bytes."""
 
     def hash_question(self, revision: int, then: Callable[[tuple[View, HashKv | None]], None]) -> None:
         """Call *then* with the view in which to hash the keys at *revision*.

@@ -22,7 +22,7 @@ class MemberStatus(NamedTuple):
     has_leader: bool = False
     is_learner: bool = False
     data_bytes: int = 0
-    """The size of the store on the disk."""
+    """The size that counts against the quota: actcd's data and history, or etcd's file."""
     alarms: tuple[str, ...] = ()
     member_id: int = 0
     leader_id: int = 0

@@ -20,6 +20,7 @@ from threading import Lock
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.mvcc.data_size import size_of_record
 from actcd.core.mvcc.key_encoding import CURRENT, DEAD, HISTORY, LAYOUT, RECORDS, after, record_start
 from actcd.core.mvcc.record import POINTER_TAG
 from actcd.core.mvcc.upkeep.revived_rows import needs_check
@@ -35,7 +36,7 @@ from actcd.storage.leveldb_scans import LAST_KEY, keys_between
 from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, SPARE_BYTES_MIN
 from actcd.storage.original_files import OriginalFiles
 from actcd.storage.pace import Pace
-from actcd.storage.records.cleaning import GARBAGE_SHARE_MIN, LATE_SHARE, choose, rewrite, tolerated_garbage_share
+from actcd.storage.records.cleaning import LATE_SHARE, choose, rewrite, tolerated_garbage_share
 from actcd.storage.records.log import RecordLog
 from actcd.storage.records.manifest import (
     GARBAGE,
@@ -160,7 +161,22 @@ class LevelDbBackend(ReopeningWriter):
                 self._row_keys(_LIVE_END_KEY + b"\x00", LAST_KEY),
             )
             self._delete_rows(counted(keys, progress, "rows deleted"))
-            self._merge_range(_FIRST_KEY, BEHIND_LAST_KEY)  # otherwise the deleted rows would count against the quota
+            self._merge_range(_FIRST_KEY, BEHIND_LAST_KEY)  # frees the space of the old rows before the import
+
+    def all_records_bytes(self) -> int:
+        """Return the size of all records. Only those of the first layout have to be read."""
+        size_bytes = self.log.frames_bytes()
+        if self._has_old_records:
+            for at, kv in self.scan_rows(RECORDS, after(RECORDS)):
+                size_bytes += size_of_record(at, kv)
+        return size_bytes
+
+    def record_bytes(self, at: bytes) -> int:
+        """Return the size of the record *at*, from the index of its file or from its row of the first layout."""
+        if self._has_old_records and place_of_key(at)[0] < self.log_start:
+            kv = self.get(at)
+            return 0 if kv is None else size_of_record(at, kv)
+        return self.log.reader.frame_bytes(at)
 
     def files_bytes(self) -> int:
         """Return the size of the current rows and record files."""
@@ -223,12 +239,11 @@ class LevelDbBackend(ReopeningWriter):
             self.log.delete_obsolete()
 
     def _clean_all(self) -> None:
-        """Rewrite all record files with garbage. Files with the most garbage are first, to make room for the others."""
+        """Rewrite all record files with garbage. Those with the most are first, which makes room for the others."""
         self._finish_last_file()
-        for garbage_share in (1.0, GARBAGE_SHARE_MIN, 0.0):
-            for _ in range(len(self.log.segments)):  # a compaction may add garbage all the time
-                if not self._clean(garbage_share):
-                    break
+        for _ in range(2 * len(self.log.segments)):  # a compaction may add garbage all the time
+            if not self._clean(0.0):
+                break
 
     def _finish_last_file(self) -> None:
         """Complete the last record file if it has garbage, because only complete files are cleaned."""

@@ -37,6 +37,7 @@ from actcd.actors.messages.lease import AppliedIndex
 from actcd.actors.messages.metrics import Collect, Collected
 from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose
 from actcd.actors.messages.serve import TokensUsed
+from actcd.actors.messages.state_questions import DataSize
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
@@ -161,9 +162,7 @@ class ApplyActor(NodeActor[_Message]):
         self._install = SnapshotInstall(
             applier, self._subscribers, self._writer, worker, replace_store, self._resume_after_install, logger
         )
-        self._maintenance = StoreMaintenance(
-            applier, janitor, defragmenter, self._replies, self._subscribers.renew_views, logger
-        )
+        self._maintenance = StoreMaintenance(applier, janitor, defragmenter, self._replies, logger)
         self._compaction = BackgroundCompaction(
             applier,
             compaction,
@@ -260,9 +259,9 @@ class ApplyActor(NodeActor[_Message]):
         """
         entries = self._entries
         while entries and self._install.waiting is None and self._may_apply():
-            if self._compaction.is_behind():
+            if self._compaction.holds_up(entries[0]):
                 self._announce()
-                yield from self._compaction.catch_up()
+                yield from self._compaction.catch_up(entries[0])
                 continue
             entry = entries.popleft()
             if not self._unannounced:
@@ -372,7 +371,7 @@ class ApplyActor(NodeActor[_Message]):
 
     def _samples(self) -> list[Sample]:
         applier, store = self._applier, self._applier.store
-        allocated, in_use = applier.sizes()
+        data_bytes = DataSize().answer(applier)
         views = store.backend.open_snapshots
         live_keys = store.key_index.live_keys
         keys = [] if live_keys is None else [Sample("etcd_debugging_mvcc_keys_total", len(live_keys))]
@@ -385,8 +384,9 @@ class ApplyActor(NodeActor[_Message]):
             Sample("etcd_debugging_mvcc_current_revision", store.revision),
             Sample("etcd_debugging_mvcc_compact_revision", store.compact_revision),
             Sample("etcd_debugging_mvcc_db_compaction_keys_total", store.compaction.removed_count),
-            Sample("etcd_mvcc_db_total_size_in_bytes", allocated),
-            Sample("etcd_mvcc_db_total_size_in_use_in_bytes", in_use),
+            Sample("etcd_mvcc_db_total_size_in_bytes", data_bytes),
+            Sample("etcd_mvcc_db_total_size_in_use_in_bytes", data_bytes),
+            Sample("actcd_store_files_bytes", store.backend.files_bytes()),
             Sample("etcd_debugging_auth_revision", applier.auth.store.rules.revision),
             Sample("etcd_server_snapshot_apply_in_progress_total", int(self._install.is_running)),
             Sample("etcd_cluster_version", 1, (applier.cluster.version.rpartition(".")[0] or "unknown",)),

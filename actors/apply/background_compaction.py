@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from actcd.core.clock import Clock
     from actcd.core.mvcc.upkeep.hashing import CompactionHashes, HashKv
     from actcd.core.mvcc.view import View
+    from actcd.core.raft.messages import Entry
     from actcd.core.steps import Steps
     from actcd.core.types import RequestId
 
@@ -88,8 +89,15 @@ class BackgroundCompaction:
         self._seen_index = 0
         """The applied index at the end of the previous batch."""
 
-    def is_behind(self) -> bool:
-        """Return whether further entries have to wait for `catch_up`. Call it before each one."""
+    def holds_up(self, entry: Entry) -> bool:
+        """Return whether *entry* has to wait for `catch_up`. Call it before each one.
+
+        It waits if the removal is behind, or if records that are compacted but not removed might raise NOSPACE.
+        """
+        applier = self._applier
+        return self._is_behind() or (applier.store.compaction.running and applier.may_raise_alarm(entry))
+
+    def _is_behind(self) -> bool:
         compaction = self._applier.store.compaction
         puts_count, scanned_count = self._applier.operation_counts.puts, compaction.scanned_count
         if compaction.running:  # the counts restart when a snapshot replaces the store
@@ -100,10 +108,11 @@ class BackgroundCompaction:
         self._puts_count, self._scanned_count = puts_count, scanned_count
         return self._owed_count > OWED_MAX
 
-    def catch_up(self) -> Steps[None]:
-        """Remove revisions without pauses. `begin` must have been called for all applied compactions."""
-        while self.is_behind():
+    def catch_up(self, entry: Entry) -> Steps[None]:
+        """Remove revisions until *entry* may be applied. `begin` must have been called for all applied compactions."""
+        while self.holds_up(entry):
             self._applier.store.compaction_step(self._rate.revisions_per_batch)
+            self._writer.applied()
             yield
 
     def resume(self) -> None:
@@ -162,7 +171,7 @@ class BackgroundCompaction:
                     compact_revision=store.compact_revision,
                     took_s=round(now_s - self._metrics.compaction_began_s, 3),
                 )
-                self._subscribers.renew_views()  # the history of limited prefixes is counted again
+                self._subscribers.renew_views()  # listeners get the final size, and limited prefixes a recount
             self._metrics.compaction_step(took_s, now_s, self._clock.wall_s(), finished=is_done)
         if not is_done and self._may_skip_pause():
             self._scheduled = True

@@ -70,7 +70,6 @@ class SnapshotInstall:
         applier.store.frozen = None
         applier.restart()
         store = applier.store
-        applier.allocated_bytes = store.backend.files_bytes()  # the last measurement may be of the old store
         assert store.applied_index >= index, (store.applied_index, index)
         self.is_running = False
         subscribers.term = max(subscribers.term, metadata.term)

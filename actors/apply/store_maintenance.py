@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.disk_space import StoreSizeUpdate
+from actcd.core.alarms.space_warning import returning_bytes
 from actcd.core.errors import NoSpace
+from actcd.core.mvcc.backend import measure_files
 from actcd.files.errors import finds_space
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     import structlog
 
     from actcd.actors.messages.apply import Defragment, ReportStoreSize
@@ -54,19 +54,16 @@ class StoreMaintenance:
         janitor: Address[Work],
         defragmenter: Address[Work],
         replies: PendingReplies,
-        publish: Callable[[], object],
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
-        """*publish* reports the new size of the store to the listeners."""
         self._applier = applier
         self._janitor = janitor
         self._defragmenter = defragmenter
         self._replies = replies
-        self._publish = publish
         self._logger = logger
         self._purging = self._collecting = False
-        self._size_is_old = False
-        """Whether the janitor's current measurement may be from before the end of a defragmentation."""
+        self._file_sizes = (0, 0)
+        """The last result of measure_files()."""
         self._purge_due_s = self._measure_due_s = 0.0
         self._view_is_old = False
         self._wanting_space: list[Defragment] = []
@@ -90,8 +87,17 @@ class StoreMaintenance:
 
     def report_size(self, asked: ReportStoreSize) -> None:
         applier, backend = self._applier, self._applier.store.backend
-        sizes = (backend.files_bytes(), backend.rewriting_bytes()) if asked.is_scarce else (applier.allocated_bytes, 0)
-        asked.reply_to.tell(StoreSizeUpdate(sizes[0], sizes[1], applier.lacks_space))
+        if asked.is_scarce:
+            self._file_sizes = measure_files(backend)
+        files_bytes, in_use_bytes = self._file_sizes
+        update = StoreSizeUpdate(
+            data_bytes=applier.data_bytes,
+            files_bytes=files_bytes,
+            returning_bytes=returning_bytes(applier.data_bytes, in_use_bytes),
+            rewriting_bytes=backend.rewriting_bytes() if asked.is_scarce else 0,
+            lacks_space=applier.lacks_space,
+        )
+        asked.reply_to.tell(update)
 
     def _purge(self, now_s: float) -> None:
         # Checking all files of a large store takes milliseconds, and deleting some of them may take longer, so this
@@ -108,17 +114,16 @@ class StoreMaintenance:
         # Collecting garbage may take seconds. It has another worker, so that the janitor goes on linking new files.
         if not self._collecting:
             self._collecting = True
-            collect = partial(self._applier.store.backend.collect_garbage, self._applier.fullness)
+            fullness = self._applier.quota.used_part(self._file_sizes[0])
+            collect = partial(self._applier.store.backend.collect_garbage, fullness)
             self._replies.run_in_worker(self._defragmenter, partial(finds_space, collect), self._end_collection)
 
     def _end_collection(self, _: bool) -> None:
         self._collecting = False
 
-    def _end_purge(self, size_bytes: int | None) -> None:
+    def _end_purge(self, file_sizes: tuple[int, int] | None) -> None:
         self._purging = False
-        if size_bytes is not None and not self._size_is_old:
-            self._applier.allocated_bytes = size_bytes
-        self._size_is_old = False
+        self._file_sizes = file_sizes or self._file_sizes
 
     def _check_old_views(self, now_s: float) -> None:
         views = self._applier.store.backend.open_snapshots
@@ -158,20 +163,16 @@ class StoreMaintenance:
             self._logger.info("finished defragmenting directory", **sizes)
         else:
             self._logger.warning("the disk has no space to finish the defragmentation", **sizes)
-        # Listeners must know the new size before any client is notified.
-        self._applier.allocated_bytes = outcome.after_bytes
-        self._size_is_old = self._purging
-        self._publish()
         ended, self._defragmenting = self._defragmenting, []
         for asked in ended:
             asked.reply_to.tell(Reply(asked.token, None if outcome.has_found_space else NoSpace()))
         self._defragment_unless_read()
 
 
-def purge_files(backend: Backend, *, measures: bool) -> int | None:
-    """Delete obsolete files. Return the size of all others if *measures* is set."""
+def purge_files(backend: Backend, *, measures: bool) -> tuple[int, int] | None:
+    """Delete obsolete files. Return measure_files() of the others if *measures* is set."""
     backend.purge_obsolete_files()
-    return backend.files_bytes() if measures else None
+    return measure_files(backend) if measures else None
 
 
 def defragment_store(backend: Backend) -> Defragmented:

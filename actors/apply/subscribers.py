@@ -244,7 +244,7 @@ class Subscribers:
 
     def tell_full(self) -> None:
         for observer in self._full_store:
-            observer.tell(StoreFull(self._applier.store.view().pin(), self._applier.allocated_bytes))
+            observer.tell(StoreFull(self._applier.store.view().pin(), self._applier.data_bytes))
 
     def freeze(self) -> None:
         """Give all observers a pinned view, and keep it as the store's own until that is reset or replaced."""
@@ -279,8 +279,9 @@ class Subscribers:
         return isinstance(observer, NodeRef) and self._dispatcher.inline_ref(observer) is None
 
     def _published(self, view: View) -> Published:
-        allocated_bytes, unwritten_bytes = self._applier.allocated_bytes, self._applier.store.staging.unwritten_bytes
-        return make_tuple(Published, (view, self.term, self.commit, allocated_bytes, unwritten_bytes))
+        store, data_bytes = self._applier.store, self._applier.data_bytes
+        is_shrinking, unwritten_bytes = store.compaction.running, store.staging.unwritten_bytes
+        return make_tuple(Published, (view, self.term, self.commit, data_bytes, is_shrinking, unwritten_bytes))
 
     def _introduce_leases(self, observer: Address[LeaseEvent]) -> None:
         stored = self._applier.stored_leases()

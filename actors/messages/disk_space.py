@@ -35,10 +35,15 @@ class UnappliedEntries(NamedTuple):
 
 
 class StoreSizeUpdate(NamedTuple):
-    """From the applied state: the size of the store's files, and how much of it may currently be rewritten."""
+    """From the applied state: the sizes of the store."""
 
-    size_bytes: int
-    rewriting_bytes: int
+    data_bytes: int
+    """The size that the quota limits."""
+    files_bytes: int
+    returning_bytes: int
+    """The free space that a return by snapshot would need."""
+    rewriting_bytes: int = 0
+    """The part of the files that may currently be rewritten."""
     lacks_space: bool = False
     """Whether the disk has no space for the store's changes."""
 

@@ -72,8 +72,10 @@ class Published(NamedTuple):
     view: View
     term: Term
     commit: Index
-    allocated_bytes: int
-    """Size of the store's files at the last measurement."""
+    data_bytes: int
+    """The size that the quota limits."""
+    is_shrinking: bool
+    """Whether a compaction is removing records."""
     unwritten_bytes: int
     """Memory of applied changes that the store has not written."""
 

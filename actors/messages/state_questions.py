@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.alarms.copy_mark import COPY_MARK
+from actcd.core.mvcc.backend import measure_files
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -102,11 +103,18 @@ class HashesOfCompactions(NamedTuple):
         return applier.compaction_hashes.newest_first()
 
 
-class StoreSizes(NamedTuple):
+class DataSize(NamedTuple):
+    """The size that the quota limits, in bytes. It is at least 1, because etcdctl divides by it."""
+
+    def answer(self, applier: Applier) -> int:
+        return max(applier.data_bytes, 1)
+
+
+class FileSizes(NamedTuple):
     """The size of the store's files and the part of it that is in use, in bytes."""
 
     def answer(self, applier: Applier) -> tuple[int, int]:
-        return applier.sizes()
+        return measure_files(applier.store.backend)
 
 
 class LeaseKeys(NamedTuple):

@@ -93,7 +93,7 @@ class StoreFull(NamedTuple):
 
     view: View
     """A pinned view of the store."""
-    store_bytes: int
+    data_bytes: int
 
 
 UsageMessage = ObserveLimits | MeasureLoad | LoadReport | StoreFull | ConfigUpdate | Reply | Collect

@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.raft_questions import CurrentPosition
-from actcd.actors.messages.state_questions import StoreSizes
+from actcd.actors.messages.state_questions import DataSize
 from actcd.services.http.status import JSON, NO_SNIFF
 
 if TYPE_CHECKING:
@@ -35,6 +35,6 @@ def serve_status(responder: HttpResponder, own: Identity, replies: PendingReplie
         responder.reply(200, [JSON, NO_SNIFF], json.dumps(status).encode())
 
     def with_position(log: LogPosition) -> None:
-        replies.query(StoreSizes(), lambda sizes: reply(log, sizes[0]))
+        replies.query(DataSize(), lambda data_bytes: reply(log, data_bytes))
 
     replies.query_raft(raft, CurrentPosition(), with_position)

@@ -10,7 +10,7 @@ from actcd.actors.messages.disk_space import ObserveDiskSpace
 from actcd.actors.messages.membership import ChangeMembers, MoveLeader, PromoteMember
 from actcd.actors.messages.peer_transport import ObserveActivity
 from actcd.actors.messages.raft_questions import CurrentPosition
-from actcd.actors.messages.state_questions import ActiveAlarms, CopyMark, CurrentCluster, CurrentRevision, StoreSizes
+from actcd.actors.messages.state_questions import ActiveAlarms, CopyMark, CurrentCluster, CurrentRevision, FileSizes
 from actcd.core.alarms.corruption import PeerHash
 from actcd.core.errors import EtcdError
 from actcd.core.membership.change import add_member_change, remove_member_change, update_member_change
@@ -109,10 +109,11 @@ class SeatedMember:
             self._replies.query(CopyMark(), partial(with_mark, known))
 
         def with_mark(known: Report, mark: bytes) -> None:
-            self._replies.query(StoreSizes(), partial(with_sizes, known._replace(is_copy=bool(mark))))
+            self._replies.query(FileSizes(), partial(with_sizes, known._replace(is_copy=bool(mark))))
 
         def with_sizes(known: Report, sizes: tuple[int, int]) -> None:
-            self._replies.query(CurrentRevision(), partial(with_revision, known._replace(store_bytes=sizes[1])))
+            known = known._replace(files_bytes=sizes[0], store_bytes=sizes[1])
+            self._replies.query(CurrentRevision(), partial(with_revision, known))
 
         def with_revision(known: Report, revision: int) -> None:
             self._replies.query_raft(self._refs.raft, CurrentPosition(), partial(with_log, known, revision))

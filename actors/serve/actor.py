@@ -269,9 +269,9 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
                 self._engine.flush()
             case Published():
                 status = self.status
-                view, status.term, status.commit_index, allocated_bytes, unwritten_bytes = message
+                view, status.term, status.commit_index, data_bytes, is_shrinking, unwritten_bytes = message
                 self._proposals.admission.unwritten_bytes = unwritten_bytes
-                self.writes.set_store_bytes(allocated_bytes, unwritten_bytes)
+                self.writes.set_data_bytes(data_bytes, is_shrinking)
                 self.reads.publish(view)
                 self._authenticator.set_applied(view.applied_index)
             case ReadIndexResult():

@@ -81,6 +81,11 @@ class ProposalQueue:
 
     # -- admission ---------------------------------------------------------------------------------------------------
 
+    @property
+    def pending_bytes(self) -> int:
+        """The size of the writes that are queued or have no result yet."""
+        return self._queued.size_bytes + self.admission.in_flight_bytes
+
     def has_room(self, *, has_priority: bool) -> bool:
         """Return whether another write can wait. For one that *has_priority*, the limit of calls is doubled."""
         count_max = 2 * WAITING_CALLS_MAX if has_priority else WAITING_CALLS_MAX

@@ -12,11 +12,11 @@ from actcd.actors.messages.metrics import Gather
 from actcd.actors.messages.raft_questions import RaftStatus
 from actcd.actors.messages.state_questions import (
     ActiveAlarms,
+    DataSize,
     EncodedMembers,
     HashSource,
     LeasedKeys,
     LeaseKeys,
-    StoreSizes,
 )
 from actcd.core.alarms.alarm_store import Alarm
 
@@ -114,8 +114,8 @@ class ServerQueries:
         mine = ((self._member_id, int(Alarm.NOSPACE)),) if self._writes.refuses_growth else ()
         self._replies.query(ActiveAlarms(), lambda active: then(sorted({*active, *mine}, key=itemgetter(1, 0))))
 
-    def sizes(self, then: Callable[[tuple[int, int]], None]) -> None:
-        self._replies.query(StoreSizes(), then)
+    def data_size(self, then: Callable[[int], None]) -> None:
+        self._replies.query(DataSize(), then)
 
     def hash_question(self, revision: int, then: Callable[[tuple[View, HashKv | None]], None]) -> None:
         self._replies.query(HashSource(revision), then)

@@ -139,8 +139,8 @@ class ServerWrites:
         self._guarded = additions.guarded_prefixes()
         self._is_inside = additions.is_inside
 
-    def set_store_bytes(self, allocated_bytes: int, unwritten_bytes: int) -> None:
-        self._budget.set_store_bytes(allocated_bytes, unwritten_bytes)
+    def set_data_bytes(self, data_bytes: int, is_shrinking: bool) -> None:
+        self._budget.set_data_bytes(data_bytes, is_shrinking)
 
     def set_disk(self, disk: DiskSpaceUpdate) -> None:
         self._disk = disk
@@ -215,7 +215,7 @@ class ServerWrites:
         self._enqueue(call, tag, request_id, field(tag, body) + header)
 
     def _within_limits(self, call: Call, tag: bytes, body: bytes, identity: AuthInfo) -> bool:
-        self._prefix_limits.is_store_nearly_full = self._budget.is_nearly_full
+        self._prefix_limits.is_store_nearly_full = self._budget.is_nearly_full(self._proposals.pending_bytes)
         retry = partial(self.propose, call, tag, body)
         return self._prefix_limits.admit(call, tag, body, self._reads.view, self._authenticator.rules, identity, retry)
 

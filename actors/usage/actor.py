@@ -136,12 +136,15 @@ class UsageActor(NodeActor[_Message]):
         self._logger.error(
             "the store is full; the NOSPACE alarm refuses writes",
             filled_by="history" if is_history else "live data",
-            remedy=f"{'' if is_history else 'delete keys, '}compact, defragment, and disarm the alarm",
+            remedy=(
+                f"data and history have reached quota-backend-bytes: {'' if is_history else 'delete keys and '}"
+                "compact, or raise that setting; then disarm the alarm"
+            ),
             largest_prefixes=[_fields(each) for each in main_prefixes(usage)[:NAMED_COUNT]],
             largest_keys=[_fields(each) for each in usage.keys],
             live_bytes=usage.total.live_bytes,
             history_bytes=usage.total.history_bytes,
-            store_bytes=full.store_bytes,
+            store_bytes=full.data_bytes,
         )
 
 

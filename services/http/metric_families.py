@@ -77,6 +77,9 @@ FAMILIES: dict[str, Family] = {
         "Comparisons of the members' data by kind and outcome; incomplete: a member could not be compared.",
         ("check", "outcome"),
     ),
+    "actcd_disk_missing_bytes": Family(
+        "gauge", "Free space that the disk lacks for this member's return by snapshot; 0 if it has enough."
+    ),
     "actcd_disk_refuses_growth": Family(
         "gauge", "Whether the disk is so full that this member accepts only requests that free space."
     ),
@@ -110,6 +113,7 @@ FAMILIES: dict[str, Family] = {
         "Like etcd_server_request_duration_seconds, for clients' requests, with buckets below a millisecond.",
         ("type", "success"),
     ),
+    "actcd_store_files_bytes": Family("gauge", "Size of the store's files, with indexes and space that is not freed."),
     "actcd_store_oldest_view_age_seconds": Family(
         "gauge", "Time since the oldest view of the store that is still in use was replaced; 0 without one."
     ),
@@ -220,8 +224,8 @@ FAMILIES: dict[str, Family] = {
     "etcd_mvcc_db_open_read_transactions": Family(
         "gauge", "Long reads and snapshots that are running in the background."
     ),
-    "etcd_mvcc_db_total_size_in_bytes": Family("gauge", "Total size of the store's files, in bytes."),
-    "etcd_mvcc_db_total_size_in_use_in_bytes": Family("gauge", "Bytes in the store's files that are in use."),
+    "etcd_mvcc_db_total_size_in_bytes": Family("gauge", "Size of the data and history, which the quota limits."),
+    "etcd_mvcc_db_total_size_in_use_in_bytes": Family("gauge", "The same as etcd_mvcc_db_total_size_in_bytes."),
     "etcd_mvcc_delete_total": Family("counter", "Deletions, each of a key or a range."),
     "etcd_mvcc_hash_duration_seconds": Family("histogram", "Time to hash the whole store."),
     "etcd_mvcc_hash_rev_duration_seconds": Family("histogram", "Time to hash the keys at a revision."),
@@ -297,7 +301,7 @@ FAMILIES: dict[str, Family] = {
     "etcd_server_proposals_committed_total": Family("gauge", "Index of the last committed entry."),
     "etcd_server_proposals_failed_total": Family("counter", "Proposals that were rejected or not committed in time."),
     "etcd_server_proposals_pending": Family("gauge", "Clients' proposals that are waiting for their result."),
-    "etcd_server_quota_backend_bytes": Family("gauge", "Size of the store above which writes are rejected."),
+    "etcd_server_quota_backend_bytes": Family("gauge", "Size of the data and history at which writes are rejected."),
     "etcd_server_range_duration_seconds": Family(
         "histogram",
         "Time to read a range; reads of single keys in one turn of the event loop count with the time of the first.",

@@ -59,16 +59,16 @@ class MaintenanceService:
         node = self._node
 
         def with_alarms(alarms: Sequence[tuple[MemberId, int]]) -> None:
-            node.queries.sizes(lambda sizes: call.reply(self._status(alarms, *sizes)))
+            node.queries.data_size(lambda data_bytes: call.reply(self._status(alarms, data_bytes)))
 
         node.queries.alarms(with_alarms)
 
-    def _status(self, alarms: Sequence[tuple[MemberId, int]], allocated: int, in_use: int) -> bytes:
+    def _status(self, alarms: Sequence[tuple[MemberId, int]], data_bytes: int) -> bytes:
         node = self._node
         answer = StatusResponse(
             version=node.status.server_version,
-            dbSize=allocated,
-            dbSizeInUse=in_use,
+            dbSize=data_bytes,
+            dbSizeInUse=data_bytes,
             leader=node.leader,
             raftIndex=node.status.commit_index,
             raftTerm=node.status.term,

@@ -156,10 +156,10 @@ class Listener:
         """Send *messages* to the actor, in order, in one turn."""
         self.turn(lambda: self.dispatcher.tell(self.actor, *messages))
 
-    def publish(self, *, applied=0, commit=0, allocated_bytes=0, unwritten_bytes=0) -> None:
+    def publish(self, *, applied=0, commit=0, data_bytes=0, is_shrinking=False, unwritten_bytes=0) -> None:
         view = self.applier.store.view()
         shown = View(view.reader, view.revision, view.compact_revision, applied, 1)
-        self.tell(Published(shown, Term(2), Index(commit), allocated_bytes, unwritten_bytes))
+        self.tell(Published(shown, Term(2), Index(commit), data_bytes, is_shrinking, unwritten_bytes))
 
     def pass_time(self, by_s: float) -> None:
         self.dispatcher.clock.now_s += by_s

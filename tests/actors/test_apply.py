@@ -582,8 +582,7 @@ def test_an_invalid_change_is_reported_as_none(machine: Machine) -> None:
 
 def test_a_write_over_the_quota_raises_the_alarm() -> None:
     """From then on, every member rejects requests that grow the data."""
-    machine = Machine(quota_bytes=1000)
-    machine.applier.allocated_bytes = 999
+    machine = Machine(quota_bytes=100)
     machine.tell(ObserveOutcomes(OWNER, machine.listener))
     machine.apply(machine.log.put(b"a"))
     [propose] = machine.of(Propose)
@@ -601,23 +600,92 @@ def test_a_write_over_the_quota_raises_the_alarm() -> None:
     assert str(completed.outcomes[0][1]) == "etcdserver: mvcc: database space exceeded"
 
 
-def test_sizes_are_measured_periodically() -> None:
-    """Reading the size of files is expensive, so the quota is checked against the last measured size."""
+def overwritten(quota_bytes):
+    """Return a machine with ten versions of a key of 1 kB, and the entry that compacts nine of them."""
+    machine = Machine(quota_bytes=quota_bytes)
+    machine.apply(*[machine.log.put(b"a", bytes(1000)) for _ in range(10)])
+    machine.tell(ObserveView(machine.listener))
+    return machine, machine.log.request(compaction=CompactionRequest(revision=11))[0]
+
+
+@pytest.mark.parametrize("kind", ["put", "txn"])
+@pytest.mark.parametrize(("value_bytes", "raises_alarm"), [(9000, False), (11_000, True)])
+def test_compacted_records_raise_no_alarm_before_they_are_removed(kind, value_bytes, raises_alarm):
+    """A member that catches up applies the next write at once, whereas the others had time for the removal."""
+    machine, compaction = overwritten(12_000)
+    put = PutRequest(key=b"b", value=bytes(value_bytes))
+    request = put if kind == "put" else TxnRequest(success=[{"request_put": put}])
+    machine.apply(compaction, machine.log.request(**{kind: request})[0])
+    assert (machine.applier.store.revision, bool(machine.of(Propose))) == (12, raises_alarm)
+
+
+def test_a_put_waits_only_until_it_surely_fits():
+    machine, compaction = overwritten(12_000)
+    machine.apply(compaction, machine.log.put(b"b", bytes(80)))
+    assert 0 < machine.applier.store.compaction.removed_count < 9
+
+
+@pytest.mark.parametrize("case", ["far from the quota", "a deletion", "an active alarm"])
+def test_an_entry_that_cannot_raise_the_alarm_waits_for_no_removal(case):
+    machine, compaction = overwritten(1 << 20 if case == "far from the quota" else 100)
+    entries = [compaction]
+    if case == "an active alarm":
+        alarm = AlarmRequest(action=AlarmRequest.ACTIVATE, memberID=MEMBER, alarm=AlarmType.NOSPACE)
+        entries.append(machine.log.request(alarm=alarm)[0])
+    delete = {"delete_range": DeleteRangeRequest(key=b"a")}
+    entries.append(machine.log.request(**delete)[0] if case == "a deletion" else machine.log.put(b"b", bytes(1000)))
+    machine.apply(*entries)
+    assert machine.applier.store.applied_index == entries[-1].index
+    assert machine.applier.store.compaction.removed_count == 0
+
+
+def test_listeners_get_the_size_with_each_batch_and_at_the_end_of_a_removal():
+    machine, compaction = overwritten(1 << 20)
+    full_bytes = machine.applier.data_bytes
+    machine.apply(compaction)
+    assert machine.of(Published)[-1][3:5] == (full_bytes, True)
+    for _ in range(20):
+        machine.dispatcher.later.advance(PAUSE_S)
+        machine.dispatcher.run()
+    assert machine.of(Published)[-1][3:5] == (full_bytes // 10, False)
+
+
+def reported_sizes(machine, *, is_scarce=False):
+    machine.tell(ReportStoreSize(machine.listener, is_scarce))
+    return machine.of(StoreSizeUpdate)[-1]
+
+
+def test_the_files_are_measured_periodically() -> None:
+    """Reading the size of files is expensive, whereas that of the data is always current."""
     machine = Machine()
     machine.apply(machine.log.put(b"a"))
     machine.write()
     machine.tell(Tick(10.0))
     machine.work()
-    measured = machine.applier.allocated_bytes
-    assert measured == machine.backend.files_bytes() > 0
+    first = reported_sizes(machine)
+    assert first.files_bytes == machine.backend.files_bytes() > first.data_bytes > 0
     machine.apply(machine.log.put(b"b"))
     machine.write()
     machine.tell(Tick(10.0 + MEASURE_S - 0.1))
     machine.work()
-    assert machine.applier.allocated_bytes == measured
+    assert reported_sizes(machine)[:2] == (2 * first.data_bytes, first.files_bytes)
     machine.tell(Tick(10.0 + MEASURE_S + PURGE_S))
     machine.work()
-    assert machine.applier.allocated_bytes > measured
+    assert reported_sizes(machine).files_bytes > first.files_bytes
+
+
+def test_the_cleaner_compares_the_files_with_the_quota():
+    class Cleaned(MemoryBackend):
+        def collect_garbage(self, fullness=0.0):
+            self.fullness = fullness
+
+    machine = Machine(quota_bytes=1000, backend=Cleaned())
+    machine.apply(machine.log.put(b"a"))
+    machine.write()
+    files_bytes = reported_sizes(machine, is_scarce=True).files_bytes
+    machine.tell(Tick(10.0))
+    machine.defragmenter.take()[0].job()
+    assert machine.backend.fullness == files_bytes / 1000
 
 
 def test_files_are_removed_in_the_background() -> None:
@@ -911,9 +979,8 @@ def test_questions_are_answered_between_batches(machine: Machine) -> None:
 def test_the_files_are_measured_on_request_only_while_space_is_scarce(machine: Machine) -> None:
     machine.apply(machine.log.put(b"a"))
     machine.write()
-    machine.applier.allocated_bytes = 1
-    machine.tell(ReportStoreSize(machine.listener, is_scarce=False), ReportStoreSize(machine.listener, is_scarce=True))
-    assert [update.size_bytes for update in machine.of(StoreSizeUpdate)] == [1, machine.backend.files_bytes()]
+    assert reported_sizes(machine).files_bytes == 0
+    assert reported_sizes(machine, is_scarce=True).files_bytes == machine.backend.files_bytes()
 
 
 def test_the_store_is_marked_for_a_rebuild_on_request(machine: Machine) -> None:
@@ -941,23 +1008,6 @@ def test_files_are_purged_during_a_long_collection_of_garbage(machine: Machine) 
     [collection] = machine.defragmenter.take()
     machine.tell(Reply(collection.token, collection.job()), Tick(3.0))
     assert len(machine.defragmenter.take()) == 1
-
-
-def test_the_new_size_is_published_before_a_defragmentation_is_answered(machine: Machine) -> None:
-    """A client that then clears the alarm and writes must not be rejected because of an old size, on any listener."""
-    machine.tell(ObserveView(machine.listener))
-    machine.apply(machine.log.put(b"a", b"x" * 1000))
-    machine.write()
-    machine.journal.clear()
-    machine.tell(Tick(MEASURE_S), Defragment(7, machine.listener))
-    [measures], [_, defragments] = machine.janitor.take(), machine.defragmenter.take()
-    before = measures.job()
-    machine.backend.write([(key, None) for key, _ in contents(machine.backend)])
-    machine.journal.clear()
-    machine.tell(Reply(defragments.token, defragments.job()), Reply(measures.token, before))
-    published, answered = machine.journal
-    assert published.allocated_bytes == machine.applier.allocated_bytes == 0
-    assert answered == Reply(7, None)
 
 
 def test_a_defragmentation_waits_for_older_views(machine: Machine) -> None:

@@ -55,6 +55,7 @@ class Disk:
         )
         self.measured_bytes = self.store_bytes = 10 * RESERVE_BYTES
         self.unapplied_bytes = 0
+        self.returning_bytes = -(1 << 40)
         self.lacks_space = False
         self.is_published = True
         self.reserve = ReserveFile(FOLDER / "reserve", self.fs)
@@ -92,7 +93,7 @@ class Disk:
         """Answer as the raft core and the store, and run the worker's jobs if it *works*."""
         for asked in self.apply.take():
             size_bytes = self.store_bytes if asked.is_scarce else self.measured_bytes
-            asked.reply_to.tell(StoreSizeUpdate(size_bytes, 0, self.lacks_space))
+            asked.reply_to.tell(StoreSizeUpdate(1, size_bytes, self.returning_bytes, 0, self.lacks_space))
         for asked in self.raft.of(ReportUnapplied):
             asked.reply_to.tell(UnappliedEntries(self.unapplied_bytes, alone=True))
         self.raft.messages = [each for each in self.raft.messages if not isinstance(each, ReportUnapplied)]
@@ -181,7 +182,8 @@ def test_there_is_a_metric_for_alerts(disk: Disk, free_bytes: int, value: int) -
     disk.leave(free_bytes)
     disk.tick()
     disk.dispatcher.tell(disk.actor, Collect(3, metrics))
-    assert metrics.take() == [Collected(3, [Sample("actcd_disk_refuses_growth", value)])]
+    samples = [Sample("actcd_disk_refuses_growth", value), Sample("actcd_disk_missing_bytes", 0)]
+    assert metrics.take() == [Collected(3, samples)]
 
 
 def test_scarce_space_is_reported_with_each_tick(disk: Disk) -> None:
@@ -277,7 +279,24 @@ def test_a_disk_without_preallocation_is_not_tried_again(disk: Disk) -> None:
 
 def test_a_growing_store_is_reported_once_at_each_mark(disk):
     for percent in (49, 50, 48, 51, 95, 99, 30, 55):
-        disk.dispatcher.tell(disk.actor, StoreSizeUpdate(percent << 30, 0))
+        disk.dispatcher.tell(disk.actor, StoreSizeUpdate(percent << 30, 200 << 30, 0))
     lines = disk.dispatcher.log.entries
     assert [line["percent"] for line in lines] == [50, 95, 55]
     assert "set auto-compaction-retention" in lines[0]["advice"]
+
+
+def missing_bytes(disk):
+    disk.dispatcher.tell(disk.actor, Collect(1, disk.listener))
+    return {sample.family: sample.value for sample in disk.listener.take()[-1].samples}["actcd_disk_missing_bytes"]
+
+
+def test_a_disk_without_room_for_a_return_by_snapshot_is_reported_once(disk):
+    """It is reported again only after the disk has had a quarter more than it needs."""
+    disk.returning_bytes, seen = 8000, []
+    disk.tick()  # the reserve gets its size
+    for free_bytes in (8000, 7999, 5000, 9999, 7000, 10_000, 7500):
+        disk.leave(free_bytes)
+        disk.tick()
+        seen.append(missing_bytes(disk))
+    assert seen == [0, 1, 3000, 0, 1000, 0, 500]
+    assert [line["missing_bytes"] for line in disk.dispatcher.log.entries] == [1, 500]

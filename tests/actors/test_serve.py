@@ -322,7 +322,7 @@ def test_a_nearly_full_disk_is_reported_as_an_alarm_of_this_member(listener: Lis
 def test_over_the_quota_the_call_is_refused_and_the_alarm_proposed() -> None:
     """One alarm per tick is enough."""
     listener = with_quota()
-    listener.publish(allocated_bytes=9_500)
+    listener.publish(data_bytes=9_500)
     small, large, again = FakeCall(), FakeCall(), FakeCall()
     assert listener.actor.writes.check_quota(small, 499)
     assert not listener.actor.writes.check_quota(large, 500)
@@ -337,12 +337,21 @@ def test_over_the_quota_the_call_is_refused_and_the_alarm_proposed() -> None:
     listener.loop.close()
 
 
+def test_during_a_removal_the_applier_decides_on_the_quota() -> None:
+    listener = with_quota()
+    listener.publish(data_bytes=20_000, is_shrinking=True)
+    assert listener.actor.writes.check_quota(FakeCall(), 500)
+    listener.publish(data_bytes=20_000)
+    assert not listener.actor.writes.check_quota(FakeCall(), 500)
+    listener.loop.close()
+
+
 def test_without_a_quota_or_a_cost_anything_fits(listener: Listener) -> None:
     """A delete costs nothing and frees space."""
-    listener.publish(allocated_bytes=1 << 50)
+    listener.publish(data_bytes=1 << 50)
     assert listener.actor.writes.check_quota(FakeCall(), 1 << 20)
     limited = with_quota()
-    limited.publish(allocated_bytes=1 << 50)
+    limited.publish(data_bytes=1 << 50)
     assert limited.actor.writes.check_quota(FakeCall(), 0)
     limited.loop.close()
 
@@ -533,7 +542,7 @@ def test_queries_run_in_the_state_machine(listener: Listener) -> None:
     """The result is sent back as a message."""
     received: list[Any] = []
     actor = listener.actor
-    asked = [actor.queries.members, actor.queries.alarms, actor.queries.sizes, actor.queries.leased_keys]
+    asked = [actor.queries.members, actor.queries.alarms, actor.queries.data_size, actor.queries.leased_keys]
     listener.turn(*[lambda ask=ask: ask(received.append) for ask in asked])
     listener.turn(lambda: actor.queries.lease_keys(LeaseId(5), received.append))
     assert received == []
@@ -541,7 +550,7 @@ def test_queries_run_in_the_state_machine(listener: Listener) -> None:
         answer_query(inspect, listener.applier)
     listener.turn()
     *lists, leased, keys = received
-    assert (lists, list(leased), len(keys)) == ([[], [], listener.applier.sizes()], [], 0)
+    assert (lists, list(leased), len(keys)) == ([[], [], 1], [], 0)
 
 
 def test_renewals_of_one_turn_share_a_message(listener: Listener) -> None:

@@ -309,8 +309,8 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
     def defragment(self, then: Callable[[object], None]) -> None:
         self.asked.append(("defragment", then))
 
-    def sizes(self, then: Callable[[tuple[int, int]], None]) -> None:
-        self.asked.append(("sizes", then))
+    def data_size(self, then: Callable[[int], None]) -> None:
+        self.asked.append(("data_size", then))
 
     def answer(self, *values: object) -> None:
         """Answer the oldest query."""

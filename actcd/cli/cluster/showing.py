@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from actcd.core.expiry import Expiry
     from actcd.core.seats.status import SeatStatus, Status
 
-_COLUMNS = ("MEMBER", "PEER URL", "ROLE", "HEALTHY", "ID", "REVISION", "RELEASE")
+_COLUMNS = ("MEMBER", "PEER URL", "ROLE", "HEALTHY", "ID", "REVISION", "RELEASE", "FILES")
 
 
 def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
@@ -93,10 +93,12 @@ def _row(each: SeatStatus) -> list[str]:
     known = [each.seat.name, each.seat.url, role, "yes" if each.is_healthy else "no"]
     report = each.answer
     if not isinstance(report, Report):
-        return [*known, "", "", ""]
+        return [*known, "", "", "", ""]
     is_member = report.state is State.MEMBER
     shown_id = f"{report.id:x}" if report.cluster_id and report.id else ""
-    return [*known, shown_id, str(report.revision) if is_member else "", f"{report.version} {report.commit}".strip()]
+    revision = str(report.revision) if is_member else ""
+    files = human_size(report.files_bytes) if report.files_bytes else ""
+    return [*known, shown_id, revision, f"{report.version} {report.commit}".strip(), files]
 
 
 def status_json(found: Status) -> str:
@@ -135,6 +137,7 @@ def _fields(each: SeatStatus) -> dict[str, object]:
         "commit": report.commit,
         "fileRefusal": report.file_refusal,
         "diskFull": report.is_disk_full,
+        "filesBytes": report.files_bytes or None,
         "freeBytes": report.free_bytes or None,
         "certificatesExpire": {each.setting: each.until_s for each in report.certificates},
         "failingExtensions": [each._asdict() for each in report.failing_extensions],

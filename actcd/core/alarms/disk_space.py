@@ -40,6 +40,8 @@ class DiskSpaceLimits(NamedTuple):
     """Space for the tombstones of one request, which may be many times larger than its entry."""
     start_bytes: int
     """The part of the reserve that is kept for the next start."""
+    spare_bytes: int
+    """The free space on the store's disk beyond the whole reserve and the unapplied entries. It may be negative."""
 
 
 class DiskSpaceMonitor:
@@ -74,7 +76,9 @@ class DiskSpaceMonitor:
         """
         reserve_bytes = min(max(store_bytes, self._reserve_bytes_min), self._reserve_bytes_max)
         quarter_bytes = reserve_bytes // 4
-        room_bytes = min(free_bytes + held_bytes, log_free_bytes + reserve_bytes) - WRITTEN_PER_BYTE * unapplied_bytes
+        owed_bytes = WRITTEN_PER_BYTE * unapplied_bytes
+        spare_bytes = free_bytes + held_bytes - reserve_bytes - owed_bytes
+        room_bytes = min(free_bytes + held_bytes, log_free_bytes + reserve_bytes) - owed_bytes
         # In addition to the reserve, a quarter of its size is for writes until the next measurement. To accept growth
         # again, another quarter must be free; otherwise the space freed by a few deletes would be used up immediately.
         growth_bytes = room_bytes - reserve_bytes
@@ -95,6 +99,7 @@ class DiskSpaceMonitor:
             reserve_bytes,
             _deletion_size(entries_bytes),
             quarter_bytes,
+            spare_bytes,
         )
 
 

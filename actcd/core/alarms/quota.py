@@ -1,18 +1,21 @@
-"""The quota, which limits the size of the store.
+"""The quota, which limits the size of the store's data.
 
-core/apply/cost.py estimates the cost of a request. The size that is compared with the quota is that of the store's
-files, including free space in them. Behaviour: Quota in the Maintenance section of the etcd v3 API.
+core/mvcc/data_size.py defines that size, and core/apply/cost.py estimates the cost of a request. Behaviour: Quota in
+the Maintenance section of the etcd v3 API.
 """
 
 from __future__ import annotations
 
-import sys
+from typing import Final
 
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, PLENTY_BYTES
 from actcd.core.apply.cost import surely_fits_bytes
 
 DEFAULT_QUOTA_BYTES = 2 << 30
 """The quota if 0 is configured."""
+
+_UNLIMITED_BYTES: Final = 1 << 56
+"""The room without a quota. Compiled code is slower with numbers from 2**62 on, and this one is multiplied."""
 
 NEARLY_FULL = 0.8
 """From this part of the quota on, the rest is kept for prefixes whose history is within their limits."""
@@ -24,6 +27,9 @@ class Quota:
     It is checked twice. Before a proposal, a request that exceeds it is rejected, and the NOSPACE alarm is raised. When
     an entry is applied, it is too late for that: the write takes effect, but its response is NoSpace and the alarm is
     raised.
+
+    Compacted records count until they are removed, which takes different times at different members. So during a
+    removal, the first check passes, and an entry that may reach the quota waits for the removal before the second.
     """
 
     def __init__(self, configured_bytes: int) -> None:
@@ -35,15 +41,19 @@ class Quota:
         """The limit in bytes, or None."""
         return self._limit_bytes
 
-    def has_room(self, *, store_size_bytes: int, cost_bytes: int) -> bool:
+    def has_room(self, *, data_bytes: int, cost_bytes: int) -> bool:
         """Return whether a request of this cost is within the quota. A cost of 0 always is."""
         if cost_bytes == 0 or self._limit_bytes is None:
             return True
-        return store_size_bytes + cost_bytes < self._limit_bytes
+        return data_bytes + cost_bytes < self._limit_bytes
 
-    def room_bytes(self, store_size_bytes: int) -> int:
+    def used_part(self, size_bytes: int) -> float:
+        """Return *size_bytes* divided by the limit; 0 without one."""
+        return 0.0 if self._limit_bytes is None else size_bytes / self._limit_bytes
+
+    def room_bytes(self, data_bytes: int) -> int:
         """Return the lowest cost that exceeds the quota."""
-        return sys.maxsize if self._limit_bytes is None else self._limit_bytes - store_size_bytes
+        return _UNLIMITED_BYTES if self._limit_bytes is None else self._limit_bytes - data_bytes
 
 
 NO_QUOTA = Quota(-1)
@@ -54,17 +64,17 @@ class GrowthBudget:
 
     def __init__(self, quota: Quota) -> None:
         self._quota = quota
-        self._store_bytes = self._unmeasured_bytes = 0
+        self._data_bytes = 0
+        self._is_shrinking = False
         self._disk_bytes = BOUNDLESS_BYTES
         self.fits_bytes = 0
         """Requests of up to this encoded size always fit. Negative if none does."""
         self._update()
 
-    def set_store_bytes(self, size_bytes: int, unwritten_bytes: int = 0) -> None:
-        """Set the current size of the store's files, and of the changes that they lack."""
-        if size_bytes != self._store_bytes:
-            self._store_bytes, self._unmeasured_bytes = size_bytes, unwritten_bytes
-            self._update()
+    def set_data_bytes(self, data_bytes: int, is_shrinking: bool) -> None:
+        """Set the size of the store's data, and whether a compaction is removing some of it."""
+        self._data_bytes, self._is_shrinking = data_bytes, is_shrinking
+        self._update()
 
     def set_disk_bytes(self, room_bytes: int) -> None:
         """Set the free disk space, which is valid until the next measurement."""
@@ -73,24 +83,22 @@ class GrowthBudget:
 
     def spend(self, size_bytes: int) -> None:
         """Subtract an accepted entry from the free disk space: there may be many until the next measurement."""
-        self._unmeasured_bytes += size_bytes
         self._disk_bytes -= size_bytes
         if self._disk_bytes < PLENTY_BYTES:
             self._update()
 
-    @property
-    def is_nearly_full(self) -> bool:
-        """Includes the entries since the last measurement, because one client can write 100 MB in between."""
+    def is_nearly_full(self, pending_bytes: int) -> bool:
+        """Return whether the store is nearly full once the listener's writes of this size are applied."""
         limit_bytes = self._quota.limit_bytes
-        return limit_bytes is not None and self._store_bytes + self._unmeasured_bytes >= NEARLY_FULL * limit_bytes
+        return limit_bytes is not None and self._data_bytes + pending_bytes >= NEARLY_FULL * limit_bytes
 
     def within_quota(self, cost_bytes: int) -> bool:
-        """Return whether a request of this cost is within the quota."""
-        return self._quota.has_room(store_size_bytes=self._store_bytes, cost_bytes=cost_bytes)
+        """Return whether a request of this cost passes the first check of the quota."""
+        return self._is_shrinking or self._quota.has_room(data_bytes=self._data_bytes, cost_bytes=cost_bytes)
 
     def within_disk(self, cost_bytes: int) -> bool:
         """Return whether a request of this cost fits on the disk. A cost of 0 always does."""
         return cost_bytes == 0 or cost_bytes < self._disk_bytes
 
     def _update(self) -> None:
-        self.fits_bytes = surely_fits_bytes(min(self._quota.room_bytes(self._store_bytes), self._disk_bytes))
+        self.fits_bytes = surely_fits_bytes(min(self._quota.room_bytes(self._data_bytes), self._disk_bytes))

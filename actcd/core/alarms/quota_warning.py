@@ -6,7 +6,7 @@ from typing import Final
 
 MARKS_PERCENT: Final = (50, 75, 90)
 FALL_PERCENT: Final = 10
-"""A mark warns again after the store was this far below it. The size of the files varies while they are rewritten."""
+"""A mark warns again after the store was this far below it. The size falls and rises with each compaction."""
 
 
 class QuotaWarning:

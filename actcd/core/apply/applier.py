@@ -12,7 +12,7 @@ raft_internal.proto; buckets as in etcd.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NoReturn
 
 from google.protobuf.message import DecodeError
 
@@ -103,10 +103,9 @@ class Applier:
         self.headers = headers
         self._minimum_ttl_s = minimum_lease_ttl_s
         self._decode_change = decode_change
-        self._quota = quota
-        self.allocated_bytes = 0
-        self._size_bytes = 0
-        """Encoded size of the request that is being applied."""
+        self.quota = quota
+        self._surely_fits = True
+        """Whether the request that is being applied is too small to reach the quota."""
         self._persist_checkpoints = persist_checkpoints
         self._learners_max = learners_max
         self.lacks_space = False
@@ -195,20 +194,17 @@ class Applier:
                 finish(steps)
 
     @property
-    def allocated_bytes(self) -> int:
-        """Last reported size of the store's files, which the quota limits."""
-        return self._allocated_bytes
+    def data_bytes(self) -> int:
+        """The size that the quota limits (core/mvcc/data_size.py)."""
+        return self.store.data_bytes(len(self.leases))
 
-    @allocated_bytes.setter
-    def allocated_bytes(self, size_bytes: int) -> None:
-        self._allocated_bytes = size_bytes
-        self._fits_bytes = surely_fits_bytes(self._quota.room_bytes(size_bytes))
+    def may_raise_alarm(self, entry: Entry) -> bool:
+        """Return whether *entry* is a put or a transaction that may exceed the quota, while no alarm is active."""
+        is_checked = ENTRY_FIELDS.get(entry.data[:1]) in {"put", "txn"} and not self.alarms.any
+        return is_checked and len(entry.data) > self._fits_bytes()
 
-    @property
-    def fullness(self) -> float:
-        """The used part of the quota; 0 without one."""
-        limit_bytes = self._quota.limit_bytes
-        return 0.0 if limit_bytes is None else self._allocated_bytes / limit_bytes
+    def _fits_bytes(self) -> int:
+        return surely_fits_bytes(self.quota.room_bytes(self.data_bytes))
 
     def take_effects(self) -> Effects:
         """Return the effects since the last call."""
@@ -252,12 +248,6 @@ class Applier:
         noted = self.store.bucket_get(Bucket.META, STORAGE_VERSION)
         return noted.decode(errors="replace") if noted else str(UNNOTED_STORAGE_VERSION)
 
-    def sizes(self) -> tuple[int, int]:
-        """Return the size of the store's files and the part of it that is in use, in bytes."""
-        backend = self.store.backend
-        size_bytes = backend.files_bytes()
-        return size_bytes, min(backend.files_in_use_bytes(), size_bytes)  # other threads write meanwhile
-
     def raft_snapshot(self) -> Snapshot:
         """Return the raft snapshot of the applied state."""
         view = self.store.view()
@@ -283,8 +273,8 @@ class Applier:
 
     def _apply_request(self, entry: Entry) -> Steps[None] | None:
         data = entry.data
-        self._size_bytes = len(data)
-        if len(data) <= self._fits_bytes and not self.alarms.any and not self._auth_store.enabled:
+        self._surely_fits = len(data) <= self._fits_bytes()
+        if self._surely_fits and not self.alarms.any and not self._auth_store.enabled:
             plain = parse_entry(data)
             if plain is not None:
                 return self._apply_plain(entry, *plain)
@@ -347,11 +337,12 @@ class Applier:
 
     def _put(self, request: InternalRaftRequest) -> bytes:
         put = request.put
-        if self._size_bytes <= self._fits_bytes and not self.alarms.any:
+        if self._surely_fits and not self.alarms.any:
             return self._kv.put(put.key, put.value, put.lease, put.prev_kv, put.ignore_value, put.ignore_lease)
         self.alarms.check_growth()
+        fits = self._has_room(put_cost(put))
         answer = self._kv.put(put.key, put.value, put.lease, put.prev_kv, put.ignore_value, put.ignore_lease)
-        return self._within_quota(answer, put_cost(put))
+        return answer if fits else self._exceed_quota(answer)
 
     def _delete_range(self, request: InternalRaftRequest) -> Steps[bytes]:
         self.alarms.check_write()
@@ -361,26 +352,25 @@ class Applier:
     def _txn(self, request: InternalRaftRequest) -> Steps[bytes]:
         if self._auth_store.enabled:
             yield from self.auth.check_txn(request)
-        if self._size_bytes <= self._fits_bytes and not self.alarms.any:
+        if self._surely_fits and not self.alarms.any:
             return (yield from self._kv.txn(request.txn))
         cost = txn_cost(request.txn)
         if cost:
             self.alarms.check_growth()
         else:
             self.alarms.check_write()
+        fits = self._has_room(cost)
         answer = yield from self._kv.txn(request.txn)
-        return self._within_quota(answer, cost) if cost else answer
+        return answer if fits else self._exceed_quota(answer)
 
     def _has_room(self, cost: int) -> bool:
-        return self._quota.has_room(store_size_bytes=self._allocated_bytes, cost_bytes=cost)
+        return self.quota.has_room(data_bytes=self.data_bytes, cost_bytes=cost)
 
-    def _within_quota(self, answer: bytes, cost: int) -> bytes:
+    def _exceed_quota(self, answer: bytes) -> NoReturn:
         # The entry is applied on every member, so it is too late to reject it. The response reports it (etcd's second
         # check).
-        if not self._has_room(cost):
-            self._effects.over_quota = True
-            raise NoSpace(answer)
-        return answer
+        self._effects.over_quota = True
+        raise NoSpace(answer)
 
     def _compact(self, request: InternalRaftRequest) -> bytes:
         self.alarms.check_write()

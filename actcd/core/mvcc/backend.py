@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Protocol
 
 from sortedcontainers import SortedDict
 
-from actcd.core.mvcc.key_encoding import LAYOUT
+from actcd.core.mvcc.data_size import size_of_record
+from actcd.core.mvcc.key_encoding import LAYOUT, RECORDS, after
 from actcd.core.mvcc.open_snapshots import OpenSnapshots
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, POINTER_TAG, RECORD_TAG, tagged, untagged
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
@@ -171,6 +172,12 @@ class Backend(Reader, Protocol):
         People delete files named *.log, so that log should not have the only copy of a write.
         """
 
+    def all_records_bytes(self) -> int:
+        """Return the size of all records (core/mvcc/data_size.py), if possible without reading them."""
+
+    def record_bytes(self, at: bytes) -> int:
+        """Return the size of the record *at*, which must not be deleted; 0 if it was never written."""
+
     def files_bytes(self) -> int:
         """Return the size of the current map on disk, without files that only snapshots or a running rewrite use."""
 
@@ -192,11 +199,17 @@ class Backend(Reader, Protocol):
     def collect_garbage(self, fullness: float = 0.0) -> None:
         """Free some space of deleted keys, where that is worth the work. Slow. Call it regularly, on one thread.
 
-        *fullness* is the used part of the quota. Near 1, smaller gains are worth the work.
+        *fullness* is the size of the files divided by the quota. Near 1 and above, smaller gains are worth the work.
         """
 
     def close(self) -> None:
         """Cancel the jobs of other threads, wait for them, and close all files. No reader may be used afterwards."""
+
+
+def measure_files(backend: Backend) -> tuple[int, int]:
+    """Return the size of the files of *backend*, and the part of it that is in use."""
+    size_bytes = backend.files_bytes()
+    return size_bytes, min(backend.files_in_use_bytes(), size_bytes)  # other threads write meanwhile
 
 
 class MemoryReader(Reader):
@@ -375,6 +388,15 @@ class MemoryBackend(MemoryReader, Backend):
     def sync(self) -> None:
         self._durable = self._items
         self._shared = True
+
+    @override
+    def all_records_bytes(self) -> int:
+        return sum(map(self.record_bytes, self._items.irange(RECORDS, after(RECORDS), inclusive=(True, False))))
+
+    @override
+    def record_bytes(self, at: bytes) -> int:
+        kv = self._items.get(at)
+        return 0 if kv is None else size_of_record(at, kv)
 
     @override
     def files_bytes(self) -> int:

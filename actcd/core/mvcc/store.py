@@ -5,9 +5,9 @@ batches. Each batch includes the index of the last entry that it contains, so af
 after some entry, never a part of one. flush() writes a batch. seal() and settle() are its two halves, for callers that
 write on another thread.
 
-Opening a store reads only a few records, whatever its size. This module knows neither requests nor responses
-(core/apply does), and of leases only which keys are attached. Layout: docs/internals/mvcc.md. An empty store is at
-revision 1. Each transaction that changes a key adds one; its changes have sub revisions from 0 on.
+Opening a store reads its users, roles and members, but only a few records. This module knows neither requests nor
+responses (core/apply does), and of leases only which keys are attached. Layout: docs/internals/mvcc.md. An empty store
+is at revision 1. Each transaction that changes a key adds one; its changes have sub revisions from 0 on.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Protocol
 
+from actcd.core.mvcc.data_size import COUNTED_BUCKETS, LEASE_BYTES, size_of_item
 from actcd.core.mvcc.index.key_index import KeyIndex
 from actcd.core.mvcc.key_encoding import (
     APPLIED_INDEX,
@@ -89,6 +90,9 @@ class Store:
         self._sealed_index = applied_index
         self.staging.revision = self.revision
         self.staging.applied_index, self.staging.applied_term = applied_index, applied_term
+        self._items_bytes = sum(
+            [size_of_item(key, value) for bucket in COUNTED_BUCKETS for key, value in self.bucket_items(bucket)]
+        )
 
     @classmethod
     def open(cls, backend: Backend) -> Store:
@@ -110,6 +114,10 @@ class Store:
     def has_many_deleted_rows(self) -> bool:
         """Whether a scan of the written live rows may have to pass those of a large deletion without a pause."""
         return self.staging.is_divided or bool(self.emptied)
+
+    def data_bytes(self, leases_count: int) -> int:
+        """Return the size of the data (core/mvcc/data_size.py), given the number of leases."""
+        return self.staging.all_records_bytes + self._items_bytes + LEASE_BYTES * leases_count
 
     def transaction(self, leases: LeaseAttachments = _NO_LEASES) -> WriteTxn:
         """Return a transaction for one entry. Until its end(), the store must not be sealed."""
@@ -193,11 +201,16 @@ class Store:
 
     def bucket_put(self, bucket: Bucket, key: bytes, value: bytes) -> None:
         """Set *key* in *bucket*."""
-        self.staging.change(bucket.prefix + key, value)
+        self._change_item(bucket, key, value)
 
     def bucket_delete(self, bucket: Bucket, key: bytes) -> None:
         """Delete *key* from *bucket* if it exists."""
-        self.staging.change(bucket.prefix + key, None)
+        self._change_item(bucket, key, None)
+
+    def _change_item(self, bucket: Bucket, key: bytes, value: bytes | None) -> None:
+        if bucket in COUNTED_BUCKETS:
+            self._items_bytes += size_of_item(key, value) - size_of_item(key, self.bucket_get(bucket, key))
+        self.staging.change(bucket.prefix + key, value)
 
     def bucket_items(self, bucket: Bucket) -> Iterator[tuple[bytes, bytes]]:
         """Return keys and values of *bucket* in order."""

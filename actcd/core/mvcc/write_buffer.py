@@ -13,6 +13,7 @@ from __future__ import annotations
 from itertools import repeat
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.mvcc.data_size import size_of_record
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM, CURRENT
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, RECORD_TAG, tagged, untagged
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
@@ -231,6 +232,7 @@ class WriteBuffer(LayeredReader):
         "_earlier",
         "_sealed",
         "_sealed_batch",
+        "all_records_bytes",
         "applied_index",
         "applied_term",
         "backend",
@@ -247,6 +249,8 @@ class WriteBuffer(LayeredReader):
         self.is_pinned = False
         self.backend = backend
         self.applied_index = self.applied_term = 0
+        self.all_records_bytes = backend.all_records_bytes()
+        """The size of the store's records, including staged changes (core/mvcc/data_size.py)."""
         self._earlier: list[Generation] = []
         """The generations of the same batch before *staged*, the newest first."""
         self._sealed: list[Generation] = []
@@ -286,7 +290,20 @@ class WriteBuffer(LayeredReader):
         """Stage the record of a change, and return the live row that refers to it."""
         self.records[at] = kv
         self.staged.size_bytes += len(kv)
+        self.all_records_bytes += size_of_record(at, kv)
         return self.batch.put_record(at, kv)
+
+    def remove_record(self, at: bytes) -> None:
+        """Stage the removal of a record."""
+        self.all_records_bytes -= self._record_bytes(at)
+        self.change(at, None)
+
+    def _record_bytes(self, at: bytes) -> int:
+        for layer in self._layers:
+            kv = layer.records.rows.get(at)
+            if kv is not None:
+                return size_of_record(at, kv)
+        return self.backend.record_bytes(at)
 
     def put_current(self, key: bytes, row: bytes | None) -> None:
         """Stage the live row of *key*, or its deletion."""

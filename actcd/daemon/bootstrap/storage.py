@@ -231,8 +231,6 @@ def _stand_up(
     )
     if recovered.lost:
         store = _apply_lost(recovered.lost, applier, logger)
-    # a store that has reached its quota remains full after a restart
-    applier.allocated_bytes = store.backend.files_bytes()
     _check_cluster(applier.cluster, RELEASES[config.own.emulated_version])
     if config.seats.members:
         _check_name(applier.cluster, metadata, config, directory)

@@ -101,6 +101,7 @@ MESSAGES: Final = {
     "data-dir-unknown-file": "found invalid file under data directory",
     "discovery-ignored": ("discovery token is ignored since cluster already initialized; valid logs are found"),
     "discovery-retrying": "retry connecting to discovery service",
+    "disk-filling": "the disk has too little free space for a return by snapshot",
     "disk-full": "the disk is full; no writes are accepted until there is space",
     "disk-full-for-log": "the disk is too full for the log",
     "disk-nearly-full": "the disk is nearly full; only requests that free space are accepted",

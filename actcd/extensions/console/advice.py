@@ -31,8 +31,8 @@ _ALARMS: Final = {
     "NOSPACE": (
         "has no space left",
         (
-            "The cluster rejects all writes except for deletes. Delete unneeded keys, compact history, defragment each "
-            "member one after the other, or raise quota-backend-bytes; then disarm this alarm."
+            "Data and history have reached the quota, so the cluster rejects all writes except for deletes. Delete "
+            "unneeded keys and compact history, or raise quota-backend-bytes; then disarm this alarm."
         ),
     ),
     "CORRUPT": (

@@ -37,8 +37,8 @@ class Point(NamedTuple):
     """None without requests."""
     p99_s: float | None
     watchers: float
-    size_bytes: float
-    in_use_bytes: float
+    files_bytes: float
+    data_bytes: float
     sync_s: float
     """Duration of the longest disk sync, rounded up to the histogram's bucket; 0 without syncs."""
     apply_s: float
@@ -165,8 +165,8 @@ def point(new: Mapping[tuple[str, ...], Distribution], seen: Snapshot, took_s: f
         median_s=quantile(times, 0.5),
         p99_s=quantile(times, 0.99),
         watchers=seen.total("etcd_debugging_mvcc_watcher_total"),
-        size_bytes=seen.total("etcd_mvcc_db_total_size_in_bytes"),
-        in_use_bytes=seen.total("etcd_mvcc_db_total_size_in_use_in_bytes"),
+        files_bytes=seen.total("actcd_store_files_bytes"),
+        data_bytes=seen.total("etcd_mvcc_db_total_size_in_bytes"),
         sync_s=longest[SYNCS],
         apply_s=longest[APPLIES],
         has_leader=seen.total("etcd_server_has_leader") > 0,

@@ -203,12 +203,16 @@ class RecordLog:
             path.with_suffix(INDEX_SUFFIX).unlink(missing_ok=True)
             delete_in_pieces(path, missing_ok=True)
 
+    def frames_bytes(self) -> int:
+        """Return the size of the frames whose records are not removed."""
+        return sum([segment.end - HEADER_SIZE_BYTES - segment.dead.size_bytes for segment in self.segments])
+
     def files_bytes(self) -> int:
         """Return the size of the current files, without those that only old readers use."""
         return sum([segment.size_bytes for segment in self.segments])
 
     def files_in_use_bytes(self) -> int:
-        """Return the size of the records that are not removed."""
+        """Return the size of the current files, without removed records."""
         return sum([segment.live_bytes for segment in self.segments])
 
     def close(self) -> None:

@@ -71,6 +71,11 @@ class RecordReader:
             records.append(record)
         return records
 
+    def frame_bytes(self, at: bytes) -> int:
+        """Return the size of the frame with the key *at*, from the index; 0 if there is none."""
+        _, start, end = self._find(at)
+        return end - start
+
     def size_bytes(self, rows: list[bytes]) -> int:
         """Return the approximate size of resolve(*rows*), from their hints or from the index."""
         size_bytes = 0

@@ -50,6 +50,12 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: "A bug has failed calls at {{ $labels.instance }}. The log event call-crashed has its stack."
+  - alert: ActcdDiskFilling
+    expr: actcd_disk_missing_bytes{job="actcd"} > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "The volume of {{ $labels.instance }} lacks {{ $value | humanize }}B for that member's return by snapshot. Enlarge it."
   - alert: ActcdDiskFull
     expr: actcd_disk_refuses_growth{job="actcd"} > 0
     for: 1m

@@ -12,12 +12,13 @@ from actcd.cli.tools.output import Progress
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
-from actcd.proto.rpc_pb2 import CompactionRequest, HashKVRequest, PutRequest, SnapshotRequest
+from actcd.proto.rpc_pb2 import CompactionRequest, HashKVRequest, PutRequest, SnapshotRequest, StatusRequest
 from actcd.proto.usage_pb2 import DiskUsageRequest
 from actcd.storage.bbolt.load import import_into
 from tests.e2e import layouts
 from tests.e2e.client import connect
 from tests.e2e.harness import Server, actcd, running
+from tests.support.data_sizes import recount
 from tests.support.usage_model import counted
 
 pytestmark = pytest.mark.e2e
@@ -51,8 +52,10 @@ def test_a_snapshot_has_the_old_and_the_new_records(tmp_path: Path, kept: Path, 
         client.kv.Put(PutRequest(key=b"key3", value=b"now"))
         (tmp_path / "db").write_bytes(b"".join(each.blob for each in client.maintenance.Snapshot(SnapshotRequest())))
         expected = client.maintenance.HashKV(HashKVRequest()).hash
+        data_bytes = client.maintenance.Status(StatusRequest()).dbSize
         with CommandClient(Settings((server.endpoint,), command_timeout_s=60)) as asking:
             usage = count_running(asking, DiskUsageRequest(), Progress()).usage
     import_into(tmp_path / "db", copy := MemoryBackend())
+    assert data_bytes == recount(copy)
     assert usage.total == counted(Store.open(copy).view().revisions())[b""]
     assert hash_kv(Store.open(copy).view(), 0, google_crc32c.extend).hash == expected

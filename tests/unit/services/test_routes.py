@@ -206,10 +206,10 @@ def test_status_describes_the_member() -> None:
     node.put(b"a")
     call = maintain(node, "status", StatusRequest())
     node.answer([(MEMBER, 1)])
-    node.answer((2000, 1500))
+    node.answer(2000)
     assert call.answer is not None
     status = StatusResponse.FromString(call.answer)
-    assert (status.version, status.dbSize, status.dbSizeInUse) == (SERVER_VERSION, 2000, 1500)
+    assert (status.version, status.dbSize, status.dbSizeInUse) == (SERVER_VERSION, 2000, 2000)
     assert (status.leader, status.raftTerm, status.raftIndex) == (MEMBER, 3, 9)
     assert list(status.errors) == ["memberID:161 alarm:NOSPACE"]
     assert status.dbSizeQuota == 5000
@@ -223,7 +223,7 @@ def test_status_reports_a_missing_leader() -> None:
     node.leader = MemberId(0)
     call = maintain(node, "status", StatusRequest())
     node.answer([])
-    node.answer((0, 0))
+    node.answer(1)
     assert call.answer is not None
     assert list(StatusResponse.FromString(call.answer).errors) == ["etcdserver: no leader"]
 

@@ -1,4 +1,4 @@
-"""The size that the quota limits is that of the current store."""
+"""The store's files stay near the size of its data."""
 
 from contextlib import closing
 from random import Random
@@ -73,7 +73,7 @@ def small_files(monkeypatch):
 
 
 @pytest.mark.usefixtures("small_files")
-def test_scattered_overwrites_do_not_fill_the_rest_of_the_quota(store):
+def test_scattered_overwrites_do_not_take_the_files_beyond_the_quota(store):
     """No file loses half of its records before the quota would be reached."""
     keys, value, chance = KEYS[:300], bytes(5000), Random(1)
     put(store, keys, value)

@@ -113,7 +113,11 @@ class Compaction:
             self._cursor = stop
             if stop == end:
                 self._finish(removed)
-        staging.change_all(removed.items())
+        for key, value in removed.items():
+            if key.startswith(RECORDS):
+                staging.remove_record(key)
+            else:
+                staging.change(key, value)
         return not self._targets
 
     def _after_removed(self, end: bytes) -> bytes:

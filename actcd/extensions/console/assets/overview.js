@@ -66,7 +66,7 @@ export default {
       chart("Requests", [{ name: "reads", of: (point) => point[1] }, { name: "writes", of: (point) => point[2] }], rate, { least: 10 }),
       chart("Latency", [{ name: "median", of: (point) => point[4] }, { name: "p99", of: (point) => point[5] }], seconds, { least: 0.01, powers: true }),
       chart("Watchers", [{ name: "open", of: (point) => point[6] }], count, { least: 10 }),
-      chart("Store", [{ name: "on disk", of: (point) => point[7] }, { name: "in use", of: (point) => point[8] }], bytes, { binary: true }),
+      chart("Store", [{ name: "files", of: (point) => point[7] }, { name: "data", of: (point) => point[8] }], bytes, { binary: true }),
     ];
     const title = h("h1", {}, "…");
     const notices = h("div", { class: "notices" });

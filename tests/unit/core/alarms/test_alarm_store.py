@@ -98,10 +98,10 @@ def test_quota_as_configured(configured: int, limit: int | None) -> None:
 
 
 @pytest.mark.parametrize(
-    ("store_size_bytes", "cost_bytes", "room"),
+    ("data_bytes", "cost_bytes", "room"),
     [(0, 999, True), (0, 1000, False), (999, 1, False), (998, 1, True), (5000, 1, False), (5000, 0, True)],
 )
-def test_quota_is_reached_before_it_is_exceeded(store_size_bytes: int, cost_bytes: int, room: bool) -> None:
+def test_quota_is_reached_before_it_is_exceeded(data_bytes: int, cost_bytes: int, room: bool) -> None:
     """Size plus cost must stay below the quota. A write without cost always fits."""
-    assert Quota(1000).has_room(store_size_bytes=store_size_bytes, cost_bytes=cost_bytes) is room
-    assert Quota(-1).has_room(store_size_bytes=store_size_bytes, cost_bytes=cost_bytes)
+    assert Quota(1000).has_room(data_bytes=data_bytes, cost_bytes=cost_bytes) is room
+    assert Quota(-1).has_room(data_bytes=data_bytes, cost_bytes=cost_bytes)

@@ -8,6 +8,7 @@ import pytest
 from google.protobuf.message import DecodeError
 
 from actcd.core.apply.applier import Applier, UnknownEntry
+from actcd.core.apply.cost import put_cost
 from actcd.core.errors import EtcdError
 from actcd.core.lease.lease_events import Checkpointed, Promote
 from actcd.core.membership.change import (
@@ -346,18 +347,26 @@ def test_under_corrupt_every_write_is_refused(machine: Machine) -> None:
 
 
 def test_over_the_quota_the_write_is_applied_and_the_answer_says_no() -> None:
-    """Store sizes differ between members, so the write must be applied everywhere.
+    """Quotas may differ between members, so the write must be applied everywhere.
 
     Only its response reports the error.
     """
-    machine = Machine(quota_bytes=1000)
-    machine.applier.allocated_bytes = 990
+    machine = Machine(quota_bytes=100)
     entry, _ = machine.log.request(put=PutRequest(key=b"a"))
     effects = machine.apply(entry)
     assert effects.over_quota
     assert str(effects.outcomes[0][1]) == "etcdserver: mvcc: database space exceeded"
     assert machine.applier.store.revision == 2
     assert not machine.apply(machine.log.request(delete_range=DeleteRangeRequest(key=b"a"))[0]).over_quota
+
+
+@pytest.mark.parametrize("kind", ["put", "txn"])
+@pytest.mark.parametrize(("spare_bytes", "is_over"), [(1, False), (0, True)])
+def test_the_cost_of_a_write_is_added_to_the_size_before_it(kind, spare_bytes, is_over) -> None:
+    put = PutRequest(key=b"a", value=bytes(1000))
+    machine = Machine(quota_bytes=put_cost(put) + spare_bytes)
+    request = put if kind == "put" else TxnRequest(success=[{"request_put": put}])
+    assert machine.apply(machine.log.request(**{kind: request})[0]).over_quota == is_over
 
 
 # Members and versions.
