@@ -21,6 +21,7 @@ from actcd.cli.cluster.showing import status_text
 from actcd.cli.data.owners import give_to_owner
 from actcd.cli.data.recover import save_whole_log
 from actcd.cli.data.restore import RestoreOptions, restore
+from actcd.cli.data.store_size import quota_warning
 from actcd.cli.tools.commands import (
     BadArguments,
     Command,
@@ -31,6 +32,7 @@ from actcd.cli.tools.commands import (
 )
 from actcd.cli.tools.offline import Kind, NotUsable, Place, lock_store
 from actcd.cli.tools.output import Progress, put_line
+from actcd.core.alarms.quota import Quota
 from actcd.core.printable import printable
 from actcd.core.seats.recovery import (
     Refused,
@@ -111,13 +113,17 @@ def _restore(given: Invocation) -> None:
             restored = _build(config, new, backup, given[_BUMP], predecessor_on(survey, backup.cluster).revision)
             survey, found = ask_cluster(config)
             put_line(status_text(found))
-            warnings = (*plan_restore(name, survey), *check_space(name, survey, restored.store_bytes))
+            warnings = (*plan_restore(name, survey), *check_space(name, survey, restored.size.files_bytes))
             put_line(
                 f"\nThis replaces the data of all members by {printable(backup.description)}: {restored.key_count} "
                 f"keys and {restored.lease_count} leases, at revision {restored.snapshot_revision}."
             )
             for warning in (*warnings, *backup.warnings):
                 put_line(printable(warning))
+            if excess := quota_warning(
+                restored.size, Quota(config.member.quota_backend_bytes).limit_bytes, "its quota"
+            ):
+                put_line(f"Warning: {excess}.")
             _confirm(given, name)
             replaced = predecessor_on(survey, backup.cluster, own_ids).cluster_ids
             former_id = next(iter(replaced), 0)

@@ -19,6 +19,7 @@ from google.protobuf.message import DecodeError
 
 from actcd.cli.data.members_in_log import membership_from_log
 from actcd.cli.data.owners import give_to_owner
+from actcd.cli.data.store_size import StoreSize
 from actcd.cli.data.v2_keys import v2_keys
 from actcd.core.alarms.quota import NO_QUOTA
 from actcd.core.apply.applier import Applier
@@ -94,6 +95,7 @@ class Converted(NamedTuple):
     """Empty if the members have not agreed on one.  An etcd must have at least this version to use the data."""
     kept_version: str = ""
     """The older version at which a single member stays until a client cancels that."""
+    size: StoreSize = StoreSize(0, 0)
 
 
 def to_actcd(
@@ -117,7 +119,10 @@ def to_actcd(
                 _refuse_newer(store)
             converted = _converted(store, log, data_dir)
             _settle_members(store, log)
-            return converted._replace(kept_version=keep_level(store))
+            kept_version = keep_level(store)
+            leases_count = sum(1 for _ in store.bucket_items(Bucket.LEASE))
+            size = StoreSize(store.data_bytes(leases_count), backend.files_bytes())
+            return converted._replace(kept_version=kept_version, size=size)
 
     if output is not None:
         return _convert(data_dir, wal_dir, output, lambda made, log: fill(made / "db", log))
@@ -161,8 +166,8 @@ def to_etcd(store: Store, data_dir: Path, wal_dir: Path, output: Path | None, pr
     def fill(path: Path, wal: Path, snap: Path, log: MemberLog) -> Converted:
         converted = _converted(store, log, data_dir)
         _cover_higher_version(store, log, wal, snap)
-        export(store.view(), path, progress=progress)
-        return converted
+        file_bytes = export(store.view(), path, progress=progress)
+        return converted._replace(size=StoreSize(file_bytes, file_bytes))
 
     if output is not None:
         return _convert(

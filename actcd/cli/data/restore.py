@@ -15,6 +15,7 @@ from google.protobuf.message import DecodeError
 
 from actcd.cli.data.convert import keep_level
 from actcd.cli.data.new_directory import NewDirectory, RestoreError
+from actcd.cli.data.store_size import StoreSize
 from actcd.config.schema import Config
 from actcd.config.validation import validate_bootstrap
 from actcd.core.alarms.quota import NO_QUOTA
@@ -91,7 +92,7 @@ class Restored:
     key_count: int
     """Without the empty key, which only marks a raised revision."""
     lease_count: int
-    store_bytes: int
+    size: StoreSize
     notes: tuple[str, ...]
     """Sentences with information for the operator."""
 
@@ -158,7 +159,7 @@ def _restore(options: RestoreOptions, store: Path, fs: FileSystem, progress: Rep
             applier.store.revision,
             sum(row != CURRENT for row in counted(live_rows, progress, "keys counted")),
             len(applier.leases),
-            backend.files_bytes(),
+            StoreSize(applier.data_bytes, backend.files_bytes()),
             tuple(_notes(options, applier, imported.unknown_buckets, newer_version, kept_version)),
         )
         snapshot = applier.raft_snapshot()

@@ -15,6 +15,7 @@ from google.protobuf.message import DecodeError
 from google.protobuf.unknown_fields import UnknownFieldSet
 
 from actcd.cli.data.convert import KEPT_BBOLT, member_log, to_actcd, to_etcd
+from actcd.cli.data.store_size import put_size
 from actcd.cli.tools.commands import BadArguments, Command, Option, choice_option, switch, text_option
 from actcd.cli.tools.offline import (
     LOCK_TIMEOUT,
@@ -93,6 +94,7 @@ def _convert(given: Invocation) -> None:
         f"{made.metadata.node_id:x} of cluster {made.metadata.cluster_id:x}, revision {made.revision}, log up to "
         f"{made.last_index}"
     )
+    put_size(made.size)
     if made.kept_version:
         release = made.kept_version.rpartition(".")[0]
         sys.stderr.write(

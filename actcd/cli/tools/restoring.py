@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.cli.data.restore import RestoreOptions
+from actcd.cli.data.store_size import put_size
 from actcd.cli.tools.commands import BadArguments, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.config.errors import BadValue
@@ -65,5 +66,6 @@ def put_restored(source: str, options: RestoreOptions, restored: Restored) -> No
         f"restored {source} to {options.data_dir}: member {restored.member_id:x} of cluster {restored.cluster_id:x}, "
         f"{restored.key_count} keys, {restored.lease_count} leases, revision {restored.revision}"
     )
+    put_size(restored.size)
     for note in restored.notes:
         sys.stderr.write(f"note: {note}\n")

@@ -1,5 +1,6 @@
 """The ways back of a cluster with the list, one at a time. tests/e2e/life/ combines them."""
 
+import json
 import shutil
 import time
 from contextlib import closing
@@ -40,6 +41,13 @@ def test_a_restore_checks_and_asks_first_and_raises_the_revision_each_time(seats
         refused = seats["b"].command("restore", *map(str, arguments))
         assert (bool(refused.returncode), cause in refused.stderr) == (True, True), refused.stderr
     assert "20 keys" in refused.stdout
+    assert "exceeds its quota" not in refused.stdout
+    small = tmp_path / "small.yaml"
+    small.write_text(json.dumps(json.loads(seats["b"].file.read_text()) | {"quota-backend-bytes": 100}))
+    asked = run_command(["cluster", "restore", str(snapshot), f"--config-file={small}"], {})
+    assert "exceeds its quota of 100 B" in asked.stdout
+    status = json.loads(seats["b"].command("status", "-w", "json").stdout)
+    assert all(seat["filesBytes"] > 0 for seat in status["seats"])
     assert seats.complete() == before
     for name in "bc":
         revision = put(seats, "later")

@@ -34,6 +34,7 @@ from actcd.storage.bbolt.status import Status, read_status
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.codec import Metadata
 from actcd.wal.log import WriteAheadLog, valid_snapshots
+from tests.support.data_sizes import recount
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -358,6 +359,31 @@ def test_a_running_member_is_not_saved_from_its_files(stopped, monkeypatch, caps
 
 def migrate(data_dir, target):
     return programs.run(programs.TOOLS["migrate"], [f"--data-dir={data_dir}", f"--to={target}"])
+
+
+def test_a_restore_and_a_migration_print_the_size_and_warn_from_the_default_quota_on(
+    snapshot, tmp_path, capsys, monkeypatch
+):
+    """At etcd, the whole file counts."""
+
+    def reported(quota_bytes, command, *arguments):
+        monkeypatch.setattr("actcd.cli.data.store_size.DEFAULT_QUOTA_BYTES", quota_bytes)
+        assert command(*arguments) == 0
+        out, err = capsys.readouterr()
+        return out.splitlines()[1].partition(" count against the quota")[0], "exceeds the default quota" in err
+
+    def restore(name):
+        return run(["restore", str(snapshot), f"--data-dir={tmp_path / name}"])
+
+    size, is_warned = reported(1 << 20, restore, "data")
+    with closing(open_leveldb(tmp_path / "data/member/db")) as backend:
+        data_bytes = recount(backend)
+    assert (size, is_warned) == (f"size: {data_bytes} B", False)
+    assert reported(data_bytes + 1, restore, "fits") == (size, False)
+    assert reported(data_bytes, restore, "full") == (size, True)
+    at_etcd = reported(data_bytes + 1, migrate, tmp_path / "data", "etcd")
+    assert at_etcd == (f"size: {human_size((tmp_path / 'data/member/snap/db').stat().st_size)}", True)
+    assert reported(data_bytes + 1, migrate, tmp_path / "data", "actcd") == (size, False)
 
 
 def test_a_request_of_the_v2_api_is_not_taken_for_a_cluster_version(stopped):
