@@ -2,6 +2,7 @@
 
 from random import Random
 
+from actcd.client import Put
 from tests.e2e.harness import wait_for
 
 QUOTA_BYTES = 32 << 20
@@ -9,6 +10,13 @@ QUOTA = {"quota-backend-bytes": QUOTA_BYTES}
 BALLAST = "~ballast/"
 BALLAST_BYTES = int(0.72 * QUOTA_BYTES)
 SIZES_BYTES = (2_000, 30_000, 100_000, 500_000)
+SMALL_KEYS = (
+    *(f"{BALLAST}tiny/{number}" for number in range(20_000)),
+    *(f"{BALLAST}long/{Random(number).randbytes(500).hex()}" for number in range(8_000)),
+)
+"""With these, the indexes take the store's files beyond the quota."""
+RECORD_BYTES = 40
+"""About the size of a record beside its key and value."""
 
 SLOW_INSTALLATION = {"GOFAIL_FAILPOINTS": 'installAfterWrite=sleep("80ms")'}
 """With these variables, a small snapshot takes seconds like a large one, so the member measures its size meanwhile."""
@@ -19,15 +27,23 @@ def in_shell(program, files_count=256):
     return program._replace(command=("sh", "-c", f'ulimit -Sn {files_count} && exec "$@"', "sh", *program.command))
 
 
-def fill(client):
-    """Put the ballast, wait until the files of each member have it, and return its keys and values."""
-    chance, ballast, left_bytes = Random(0), {}, BALLAST_BYTES
+def fill(client, *, has_small_keys=True):
+    """Put the ballast, wait until each member has it, and return its keys and values, which all differ.
+
+    Releases up to 0.8.0 count the files, so their ballast cannot have the small keys.
+    """
+    ballast = {key: b"~%d" % number for number, key in enumerate(SMALL_KEYS if has_small_keys else ())}
+    puts = [Put(key, value) for key, value in ballast.items()]
+    for first in range(0, len(puts), 128):
+        client.txn(then=puts[first : first + 128])
+    chance = Random(0)
+    left_bytes = BALLAST_BYTES - sum(len(key) + len(value) + RECORD_BYTES for key, value in ballast.items())
     while left_bytes:
         key = f"{BALLAST}{len(ballast)}"
         ballast[key] = chance.randbytes(min(chance.choice(SIZES_BYTES), left_bytes))
         client.put(key, ballast[key])
         left_bytes -= len(ballast[key])
-    wait_for(lambda: min(sizes_bytes(client)) >= BALLAST_BYTES, 60.0, "the ballast is written")
+    wait_for(lambda: min(sizes_bytes(client)) >= 0.99 * BALLAST_BYTES, 60.0, "the ballast is written")
     return ballast
 
 

@@ -76,7 +76,7 @@ class Life(ExitStack):
         self.seats.write_list("abc")
         if self.site.is_full:
             with self.site.client(self.listed) as client:
-                self.ballast = full_stores.fill(client)
+                self.ballast = full_stores.fill(client, has_small_keys=self.upgrade not in events)
         self._start_client()
         self.check()
         for event in events:
