@@ -38,6 +38,7 @@ from actcd.actors.messages.wal import SaveSnapshot
 from actcd.actors.messages.watch import RevisionsApplied
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import NodeActor
+from actcd.core.alarms.space_warning import returning_bytes
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.errors import NoSpace, UserEmpty
 from actcd.core.lease.lease_events import Checkpointed, Granted, LeaseEvent, Promote, Revoked
@@ -49,6 +50,7 @@ from actcd.core.mvcc.record import key_of, untagged
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
 from actcd.core.mvcc.watch.history import History
+from actcd.core.mvcc.write_buffer import ROW_SIZE_BYTES
 from actcd.core.raft.messages import ConfChange, ConfChangeType
 from actcd.core.steps import Meter
 from actcd.core.types import Index, LeaseId, MemberId, Term
@@ -625,6 +627,15 @@ def test_a_put_waits_only_until_it_surely_fits():
     assert 0 < machine.applier.store.compaction.removed_count < 9
 
 
+def test_a_long_removal_is_written_while_an_entry_waits_for_it(monkeypatch):
+    machine, compaction = overwritten(12_000)
+    machine.write()
+    monkeypatch.setattr("actcd.actors.apply.store_writer.BATCH_BYTES", 4 * ROW_SIZE_BYTES)
+    machine.apply(compaction, machine.log.put(b"b", bytes(9000)))
+    machine.writer.take()[0].job()
+    assert Store.open(machine.backend).applied_index == compaction.index
+
+
 @pytest.mark.parametrize("case", ["far from the quota", "a deletion", "an active alarm"])
 def test_an_entry_that_cannot_raise_the_alarm_waits_for_no_removal(case):
     machine, compaction = overwritten(1 << 20 if case == "far from the quota" else 100)
@@ -672,6 +683,20 @@ def test_the_files_are_measured_periodically() -> None:
     machine.tell(Tick(10.0 + MEASURE_S + PURGE_S))
     machine.work()
     assert reported_sizes(machine).files_bytes > first.files_bytes
+
+
+def test_the_room_for_a_return_follows_from_the_data_and_the_files_in_use():
+    class Indexed(MemoryBackend):
+        def files_bytes(self):
+            return 9000
+
+        def files_in_use_bytes(self):
+            return 5000
+
+    machine = Machine(backend=Indexed())
+    machine.apply(machine.log.put(b"a"))
+    sizes = reported_sizes(machine, is_scarce=True)
+    assert sizes.returning_bytes == returning_bytes(sizes.data_bytes, 5000)
 
 
 def test_the_cleaner_compares_the_files_with_the_quota():

@@ -24,6 +24,7 @@ from actcd.actors.messages.serve import (
     StartServing,
     WatchFrames,
 )
+from actcd.actors.messages.usage import LimitsUpdate, SpaceUpdate
 from actcd.actors.messages.watch import StreamBlocked, StreamClosed, StreamDrained, WatchRequestReceived
 from actcd.actors.messages.worker import Work
 from actcd.actors.read_index import ROUND_RETRY_S
@@ -38,6 +39,8 @@ from actcd.core.mvcc.watch.frames import Frame
 from actcd.core.raft.lag import LagLevel
 from actcd.core.request_id import owner_of
 from actcd.core.types import Index, LeaseId, MemberId
+from actcd.core.usage.limits import PREFIX, Limit
+from actcd.core.usage.quotas import Space
 from actcd.core.wire import tags
 from actcd.net.rpc import Code, Status
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
@@ -343,6 +346,19 @@ def test_during_a_removal_the_applier_decides_on_the_quota() -> None:
     assert listener.actor.writes.check_quota(FakeCall(), 500)
     listener.publish(data_bytes=20_000)
     assert not listener.actor.writes.check_quota(FakeCall(), 500)
+    listener.loop.close()
+
+
+@pytest.mark.parametrize("leader", [MEMBER, 0], ids=["proposed", "queued"])
+def test_unfinished_writes_count_towards_a_nearly_full_store(leader) -> None:
+    """From 80 % of the quota on, a prefix's limit of bytes also applies to its history."""
+    listener = with_quota()
+    listener.tell(LimitsUpdate((Limit(PREFIX, b"k", None, 1000),)), SpaceUpdate(((b"k", Space(0, 0, 2000)),)))
+    listener.tell(role(leader=leader))
+    listener.publish(data_bytes=7999)
+    first, second = FakeCall(), FakeCall()
+    listener.propose(first, second)
+    assert (first.status, failure(second)[0]) == (None, Code.RESOURCE_EXHAUSTED)
     listener.loop.close()
 
 

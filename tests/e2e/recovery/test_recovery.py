@@ -8,6 +8,9 @@ from contextlib import closing
 import pytest
 
 from actcd import Client
+from actcd.cli.cluster.asking import ask_cluster
+from actcd.config.load import load_file
+from actcd.daemon.process.system import THIS_MACHINE
 from tests.e2e.clusters.seat_keys import fill
 from tests.e2e.corrupt import change_one_byte
 from tests.e2e.forked import ForkedProcess, run_command
@@ -48,6 +51,8 @@ def test_a_restore_checks_and_asks_first_and_raises_the_revision_each_time(seats
     assert "exceeds its quota of 100 B" in asked.stdout
     status = json.loads(seats["b"].command("status", "-w", "json").stdout)
     assert all(seat["filesBytes"] > 0 for seat in status["seats"])
+    survey, _ = ask_cluster(load_file(str(small), THIS_MACHINE).config)
+    assert all(0 < report.store_bytes <= report.files_bytes for report in survey.heard)
     assert seats.complete() == before
     for name in "bc":
         revision = put(seats, "later")
