@@ -15,6 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol, final
 
 from actcd.actors.apply.background_compaction import BackgroundCompaction, CompactionRate
+from actcd.actors.apply.quota_alarm import QuotaAlarm
 from actcd.actors.apply.snapshot_install import SnapshotInstall
 from actcd.actors.apply.snapshot_trigger import SnapshotPolicy, SnapshotTrigger
 from actcd.actors.apply.store_maintenance import StoreMaintenance
@@ -35,8 +36,8 @@ from actcd.actors.messages.apply import (
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.lease import AppliedIndex
 from actcd.actors.messages.metrics import Collect, Collected
-from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose
-from actcd.actors.messages.serve import TokensUsed
+from actcd.actors.messages.raft import Applied, ConfChangeApplied
+from actcd.actors.messages.serve import ReadIndexResult, TokensUsed
 from actcd.actors.messages.state_questions import DataSize
 from actcd.actors.pending_replies import PendingReplies
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
@@ -85,7 +86,7 @@ class _WriteDue:
     """Sent to the actor itself: write the accumulated changes."""
 
 
-_Message = ApplyMessage | _Step | _WriteDue | CaughtUp
+_Message = ApplyMessage | _Step | _WriteDue | CaughtUp | ReadIndexResult
 
 _HANDLED_DURING_INSTALL: Final = (Reply, Tick, _WriteDue, LocalQuery, ReportStoreSize, Collect)
 """Messages that are handled while a snapshot replaces the store, which may take hours on a full disk. Questions are
@@ -142,6 +143,8 @@ class ApplyActor(NodeActor[_Message]):
         """When the applying of the oldest unannounced entry began."""
         self._held: list[_Message] = []
         """Messages that wait until a snapshot is installed."""
+        self._alarm: QuotaAlarm | None = None
+        """Created by the first write that exceeds the quota, whose message has RaftActor's address."""
         self._metrics = ApplyMetrics()
         self._replies = PendingReplies(self.actor_ref, self.actor_ref)
         self._subscribers = Subscribers(applier, dispatcher, self.actor_ref, logger)
@@ -212,6 +215,9 @@ class ApplyActor(NodeActor[_Message]):
                 self._writer.sync(partial(message.reply_to.tell, Reply(message.token, None)))
             case Reply():
                 self._replies.take(message.token, message.outcome)
+            case ReadIndexResult():
+                assert self._alarm is not None
+                self._alarm.confirm(message, self._clock.monotonic_s())
             case TokensUsed():
                 self._subscribers.pass_on(message)
             case EmptyStoreLog():
@@ -226,6 +232,8 @@ class ApplyActor(NodeActor[_Message]):
             case Tick():
                 self._maintenance.tick(message.now_s)
                 self._writer.tick()
+                if self._alarm is not None:
+                    self._alarm.tick(message.now_s)
                 if self._subscribers.pins_views:
                     self._subscribers.renew_views()
             case CaughtUp():
@@ -328,7 +336,10 @@ class ApplyActor(NodeActor[_Message]):
         if effects.became_full:
             subscribers.tell_full()
         if effects.over_quota:
-            raft.tell(Propose([(RequestId(0), applier.nospace_alarm())], IgnoreRef()))
+            self._alarm = self._alarm or QuotaAlarm(applier, raft, self.actor_ref)
+            self._alarm.note_excess(applied_s)
+        if self._alarm is not None:
+            self._alarm.raise_if_due()
         # After a snapshot, the store may be ahead of the entries that raft has handed out.
         raft.tell(make_tuple(Applied, (entries[-1].index,)))
         for waiter, completed in late:
@@ -395,10 +406,3 @@ class ApplyActor(NodeActor[_Message]):
                 for member, alarm in applier.active_alarms()
             ),
         ]
-
-
-class IgnoreRef:
-    """Drops replies that are not needed."""
-
-    def tell(self, _message: object) -> None:
-        """Drop the message."""

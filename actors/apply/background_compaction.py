@@ -92,10 +92,12 @@ class BackgroundCompaction:
     def holds_up(self, entry: Entry) -> bool:
         """Return whether *entry* has to wait for `catch_up`. Call it before each one.
 
-        It waits if the removal is behind, or if records that are compacted but not removed might raise NOSPACE.
+        It waits if the removal is behind, or if records that are compacted but not removed would raise NOSPACE.
         """
         applier = self._applier
-        return self._is_behind() or (applier.store.compaction.running and applier.may_raise_alarm(entry))
+        if self._is_behind():
+            return True
+        return applier.store.compaction.running and not applier.has_room(applier.critical_cost(entry))
 
     def _is_behind(self) -> bool:
         compaction = self._applier.store.compaction
@@ -110,8 +112,10 @@ class BackgroundCompaction:
 
     def catch_up(self, entry: Entry) -> Steps[None]:
         """Remove revisions until *entry* may be applied. `begin` must have been called for all applied compactions."""
-        while self.holds_up(entry):
-            self._applier.store.compaction_step(self._rate.revisions_per_batch)
+        applier = self._applier
+        cost = applier.critical_cost(entry)
+        while self._is_behind() or (applier.store.compaction.running and not applier.has_room(cost)):
+            applier.store.compaction_step(self._rate.revisions_per_batch)
             self._writer.applied()
             yield
 

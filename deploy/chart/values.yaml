@@ -53,7 +53,7 @@ archive:
 
 # Kubernetes does not let an upgrade change these two.
 storage:
-  # Four times the default quota. Long keys with small values need more: see docs/sizing.md.
+  # For a nearly full quota, or long keys with small values, choose more: see docs/sizing.md.
   size: 8Gi
   className: ""
 

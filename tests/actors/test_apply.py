@@ -31,12 +31,13 @@ from actcd.actors.messages.apply import (
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import StoreSizeUpdate
 from actcd.actors.messages.lease import AppliedIndex
-from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, SnapshotInstalled
-from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published
+from actcd.actors.messages.raft import Applied, ConfChangeApplied, Propose, ReadIndex, SnapshotInstalled
+from actcd.actors.messages.serve import AuthUpdate, Completed, CompletionDeferred, Published, ReadIndexResult
 from actcd.actors.messages.state_questions import CurrentRevision, PinnedView, ScannableView
 from actcd.actors.messages.wal import SaveSnapshot
 from actcd.actors.messages.watch import RevisionsApplied
 from actcd.actors.messages.worker import Work
+from actcd.actors.read_index import ROUND_RETRY_S
 from actcd.actors.runtime.actor import NodeActor
 from actcd.core.alarms.space_warning import returning_bytes
 from actcd.core.auth.tokens import TokensDropped
@@ -582,11 +583,17 @@ def test_an_invalid_change_is_reported_as_none(machine: Machine) -> None:
     assert machine.of(ConfChangeApplied) == [ConfChangeApplied(None)]
 
 
+def confirm_read(machine, index):
+    for asked in machine.of(ReadIndex)[-1:]:
+        machine.tell(ReadIndexResult(asked.context, Index(index)))
+
+
 def test_a_write_over_the_quota_raises_the_alarm() -> None:
     """From then on, every member rejects requests that grow the data."""
     machine = Machine(quota_bytes=100)
     machine.tell(ObserveOutcomes(OWNER, machine.listener))
     machine.apply(machine.log.put(b"a"))
+    confirm_read(machine, 1)
     [propose] = machine.of(Propose)
     [(request_id, data)] = propose.proposals
     request = InternalRaftRequest.FromString(data)
@@ -618,13 +625,41 @@ def test_compacted_records_raise_no_alarm_before_they_are_removed(kind, value_by
     put = PutRequest(key=b"b", value=bytes(value_bytes))
     request = put if kind == "put" else TxnRequest(success=[{"request_put": put}])
     machine.apply(compaction, machine.log.request(**{kind: request})[0])
+    confirm_read(machine, 12)
     assert (machine.applier.store.revision, bool(machine.of(Propose))) == (12, raises_alarm)
 
 
-def test_a_put_waits_only_until_it_surely_fits():
+@pytest.mark.parametrize(("value_bytes", "removed_count"), [(1300, 0), (1400, 1), (3000, 2)])
+def test_a_put_waits_only_until_it_fits(value_bytes, removed_count):
     machine, compaction = overwritten(12_000)
-    machine.apply(compaction, machine.log.put(b"b", bytes(80)))
-    assert 0 < machine.applier.store.compaction.removed_count < 9
+    machine.apply(compaction, machine.log.put(b"b", bytes(value_bytes)))
+    assert machine.applier.store.compaction.removed_count == removed_count
+
+
+@pytest.mark.parametrize(("compacted_at", "raises_alarm"), [(2, True), (11, False)])
+def test_a_member_that_catches_up_raises_no_alarm_for_space_that_was_freed_later(compacted_at, raises_alarm):
+    machine, _ = overwritten(5000)
+    machine.log = Log(OWNER, first=11)
+    confirm_read(machine, 11)
+    machine.tell(Tick(0.0))
+    assert not machine.of(Propose)
+    machine.apply(machine.log.request(compaction=CompactionRequest(revision=compacted_at))[0])
+    assert not machine.of(Propose)
+    for _ in range(20):
+        machine.dispatcher.later.advance(PAUSE_S)
+        machine.tell(Tick(0.0))
+    assert len(machine.of(Propose)) == raises_alarm
+
+
+def test_a_lost_read_for_the_alarm_is_repeated():
+    machine, _ = overwritten(5000)
+    machine.tell(Tick(machine.dispatcher.clock.now_s + 2 * ROUND_RETRY_S))
+    assert len(machine.of(ReadIndex)) == 2
+
+
+def test_an_entry_that_only_go_decodes_waits_for_no_removal():
+    machine, _ = overwritten(100)
+    assert machine.applier.critical_cost(machine.log.entry(b"\x22\x05ab")) == 0
 
 
 def test_a_long_removal_is_written_while_an_entry_waits_for_it(monkeypatch):

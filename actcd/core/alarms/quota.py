@@ -29,7 +29,7 @@ class Quota:
     raised.
 
     Compacted records count until they are removed, which takes different times at different members. So during a
-    removal, the first check passes, and an entry that may reach the quota waits for the removal before the second.
+    removal, the first check passes, and an entry that would exceed the quota waits for the removal before the second.
     """
 
     def __init__(self, configured_bytes: int) -> None:

@@ -15,7 +15,8 @@ RECOVERED_FACTOR: Final = 1.25
 """The warning is repeated only after the disk has had this multiple of the needed space."""
 
 SNAPSHOT_FACTOR: Final = 1.55
-"""A snapshot takes up to this multiple of the data, because two records may leave a third of their pages empty."""
+"""A snapshot's size as a multiple of the data. Records of any one size leave at most a third of their pages empty.
+Values that alternate between a page and a few bytes can leave half, and the warning then comes late."""
 
 
 def returning_bytes(data_bytes: int, files_in_use_bytes: int) -> int:

@@ -198,10 +198,20 @@ class Applier:
         """The size that the quota limits (core/mvcc/data_size.py)."""
         return self.store.data_bytes(len(self.leases))
 
-    def may_raise_alarm(self, entry: Entry) -> bool:
-        """Return whether *entry* is a put or a transaction that may exceed the quota, while no alarm is active."""
-        is_checked = ENTRY_FIELDS.get(entry.data[:1]) in {"put", "txn"} and not self.alarms.any
-        return is_checked and len(entry.data) > self._fits_bytes()
+    def critical_cost(self, entry: Entry) -> int:
+        """Return the cost of a put or transaction that might raise the NOSPACE alarm; 0 for all other entries."""
+        kind = ENTRY_FIELDS.get(entry.data[:1])
+        if kind not in {"put", "txn"} or self.alarms.any or len(entry.data) <= self._fits_bytes():
+            return 0
+        try:
+            request = InternalRaftRequest.FromString(entry.data)
+        except DecodeError:  # only Go's decoder accepts it, or applying it fails
+            return 0
+        return put_cost(request.put) if kind == "put" else txn_cost(request.txn)
+
+    def has_room(self, cost: int) -> bool:
+        """Return whether a request of this cost is within the quota."""
+        return self.quota.has_room(data_bytes=self.data_bytes, cost_bytes=cost)
 
     def _fits_bytes(self) -> int:
         return surely_fits_bytes(self.quota.room_bytes(self.data_bytes))
@@ -340,7 +350,7 @@ class Applier:
         if self._surely_fits and not self.alarms.any:
             return self._kv.put(put.key, put.value, put.lease, put.prev_kv, put.ignore_value, put.ignore_lease)
         self.alarms.check_growth()
-        fits = self._has_room(put_cost(put))
+        fits = self.has_room(put_cost(put))
         answer = self._kv.put(put.key, put.value, put.lease, put.prev_kv, put.ignore_value, put.ignore_lease)
         return answer if fits else self._exceed_quota(answer)
 
@@ -359,12 +369,9 @@ class Applier:
             self.alarms.check_growth()
         else:
             self.alarms.check_write()
-        fits = self._has_room(cost)
+        fits = self.has_room(cost)
         answer = yield from self._kv.txn(request.txn)
         return answer if fits else self._exceed_quota(answer)
-
-    def _has_room(self, cost: int) -> bool:
-        return self.quota.has_room(data_bytes=self.data_bytes, cost_bytes=cost)
 
     def _exceed_quota(self, answer: bytes) -> NoReturn:
         # The entry is applied on every member, so it is too late to reject it. The response reports it (etcd's second

@@ -42,3 +42,22 @@ def test_a_follower_that_returns_by_snapshot_raises_no_alarm_but_a_full_store_do
         with pytest.raises(EtcdError, match="space exceeded"):
             wait_for(lambda: not client.put("key", bytes(200_000)), 60.0, "the store is full")
         wait_for(lambda: "store-full" in away.log_path.read_text(), 60.0, "the alarm is logged")
+
+
+def test_a_follower_that_returns_by_log_repeats_no_alarm_that_was_cleared_meanwhile(tmp_path):
+    """The members that accepted the writes have a larger quota, so only the follower finds that they exceed it."""
+    with cluster_of(3, tmp_path) as cluster:
+        away = cluster.followers()[0]
+        away.stop()
+        away.settings = {**away.settings, "quota-backend-bytes": 2 << 20}
+        with Client([member.endpoint for member in cluster.running], timeout=60.0) as client:
+            for _ in range(30):
+                revision = client.put("key", bytes(100_000))
+            client.compact(revision)
+            cluster.restart(away)
+            cluster.wait_until_equal(60.0)
+            wait_for(lambda: away.metric("etcd_mvcc_db_total_size_in_bytes") < 200_000, 60.0, "it has compacted")
+            client.put("key", "value")
+            full_stores.expect_no_alarm(cluster.members)
+            with pytest.raises(EtcdError, match="space exceeded"):
+                wait_for(lambda: not client.put("key", bytes(100_000)), 60.0, "the follower raises the alarm")
