@@ -159,6 +159,15 @@ class Candidate(_Campaign):
             node.election_timeout = min(node.election_timeout, node.election_elapsed + SPLIT_VOTE_TICKS)
         super().on_vote_request(request)
 
+    def on_late_vote(self, response: Message) -> None:
+        """Count a vote that arrives after this role has ended, while its term still has no leader.
+
+        Otherwise a voter whose sync outlasts the timeout would never count. A rejection is dropped, because losing this
+        election must not end the next poll.
+        """
+        if not response.reject:
+            self.count(response.sender, granted=True)
+
     def made_durable(self, term: Term) -> None:
         """Count this member's own vote, which was written together with the new term."""
         if term == self.node.term:

@@ -38,6 +38,10 @@ def ending_by(node: RaftNode, message: Message) -> events.Ending:
 def answer_vote(node: RaftNode, message: Message) -> None:
     """Grant or reject a vote or pre-vote of the current term, or a pre-vote of a higher term."""
     pre_vote = message.type is MessageType.PRE_VOTE
+    if pre_vote and message.term > node.term and not node.is_term_durable:
+        # The response would arrive together with this member's vote, and the poll would cancel that election.
+        node.emit(events.VoteIgnored(message.term, message.sender))
+        return
     free = (
         node.vote == message.sender
         or (node.vote == NO_NODE and node.leader_id == NO_NODE)

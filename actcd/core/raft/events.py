@@ -62,7 +62,7 @@ class VoteCast(NamedTuple):
 
 
 class VoteIgnored(NamedTuple):
-    """A request for a vote or pre-vote was ignored, because the leader was active recently."""
+    """A request for a vote or pre-vote was ignored: the leader was active recently, or the term is not durable."""
 
     term: Term
     candidate_id: MemberId

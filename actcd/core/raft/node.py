@@ -121,6 +121,8 @@ class RaftNode:
         self._after_sync: list[Message] = []
         self._reads: list[ReadState] = []
         self._events: list[events.RaftEvent] = []
+        self._candidate: Candidate | None = None
+        """This member's election in the current term, until that term has a leader."""
         self._restart_election_timer()
         self._behaviour: RoleBehaviour = Follower(self)
 
@@ -150,6 +152,10 @@ class RaftNode:
         """Whether this member may start an election ahead of its timeout."""
         return not (self.disk_full or self.disk_stalled or self.lag.is_behind)
 
+    @property
+    def is_term_durable(self) -> bool:
+        return self._stable_term == self.term
+
     def has_unapplied_change(self) -> bool:
         """Whether a configuration change is committed, but not applied yet. Do not call it during a restore."""
         unapplied = self.log.entries(self.applied + 1, self.commit + 1)
@@ -174,6 +180,8 @@ class RaftNode:
             return
         if message.type in _VOTES:
             self._behaviour.on_vote_request(message)
+        elif message.type is MessageType.VOTE_RESPONSE and self._candidate and self.role is not Role.CANDIDATE:
+            self._candidate.on_late_vote(message)
         else:
             self._behaviour.step(message)
 
@@ -434,7 +442,8 @@ class RaftNode:
         """Start an election in the next term, and vote for this member."""
         self._enter_term(Term(self.term + 1))
         self.vote = self.id
-        self._change_role(Candidate(self, transferred=transferred), NO_NODE)
+        self._candidate = Candidate(self, transferred=transferred)
+        self._change_role(self._candidate, NO_NODE)
 
     def become_leader(self, *, transferred: bool = False) -> None:
         """Lead the current term."""
@@ -506,6 +515,7 @@ class RaftNode:
         if term != self.term:
             assert term > self.term, (term, self.term)
             self.term, self.vote = term, NO_NODE
+            self._candidate = None
         self._restart_election_timer()
 
     def _waits_for_disk(self) -> bool:
@@ -530,6 +540,8 @@ class RaftNode:
         if leader_id != self.leader_id:
             self.emit(events.LeaderChanged(self.term, leader_id, self.leader_id))
             self.leader_id = leader_id
+            if leader_id != NO_NODE:
+                self._candidate = None
 
     def _switch(self, conf_state: ConfState) -> None:
         if conf_state != self.conf_state:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import permutations
 
 from actcd.core.errors import LearnerNotReady
-from actcd.core.membership.strict_reconfig import HEALTHY_AFTER_S
+from actcd.core.membership.strict_reconfig import HEALTHY_AFTER_S, quorum
 from actcd.proto import rpc_pb2 as pb
 from actcd.testing.history.revisions import Failure
 from tests.sim.service.clients import LateComers, expect_readiness
@@ -180,10 +180,42 @@ def leader_dies_while_disks_are_slow(run):
         disk.sync_s = sync_s
     run.wait(run.random.uniform(0.0, sync_s))
     run.leader.end(power=run.random.choice((True, False)))
+    _expect_successor(run, sync_s)
+    run.wait(sync_s)
+
+
+@illness(20.0, elections=(1, 2))
+def leader_dies_beside_a_slow_voter_with_the_lowest_id(run):
+    _lose_leader_beside_a_slow_voter(run, min)
+
+
+@illness(20.0, elections=(1, 2))
+def leader_dies_beside_a_slow_voter_with_the_highest_id(run):
+    _lose_leader_beside_a_slow_voter(run, max)
+
+
+def _lose_leader_beside_a_slow_voter(run, choose):
+    """Only a bare majority survives, so each vote is needed.  If the slow member wins, it may hand over."""
+    run.sick = set(run.cluster.members)
+    run.sick_silence_s = run.bound_s
+    survivors = run.random.sample(run.followers, quorum(len(run.cluster.members)))
+    sync_s = run.random.choice((1.5, 2.2, 2.5))
+    disk = run.disks[choose(survivors, key=lambda member: member.id)]
+    disk.sync_s = sync_s
+    run.wait(run.random.choice((0.0, run.random.uniform(0.0, sync_s))))
+    loses_power = run.random.choice((True, False))
+    for member in run.cluster.members:
+        if member not in survivors:
+            member.end(power=loses_power)
+    _expect_successor(run, sync_s)
+    disk.sync_s = run.cluster.settings.sync_s
+    run.wait(sync_s)
+
+
+def _expect_successor(run, sync_s):
     terms_count = run.await_successor() - run.leader.raft.term
     if terms_count > TERMS_MAX[len(run.cluster.members)]:
         raise Failure(f"with syncs of {sync_s} s, an election took {terms_count} terms")
-    run.wait(sync_s)
 
 
 # -- a leader that applies last ----------------------------------------------------------------------------------------

@@ -35,6 +35,12 @@ PLANTS = {
     "hurry-slow-voters": Plant(
         "leader-dies-while-disks-are-slow", "an election took", "actcd.core.raft.candidate.VOTERS_SYNC_TIMEOUTS_MAX", 0
     ),
+    "drop-late-votes": Plant(
+        "leader-dies-beside-a-slow-voter-with-the-highest-id",
+        "no progress",
+        "actcd.core.raft.candidate.Candidate.on_late_vote",
+        lambda *_: None,
+    ),
     "answer-for-revoked-leases": Plant(
         "leases-are-reused-ahead-of-the-leader",
         "has a TTL after its revocation",

@@ -19,6 +19,7 @@ SAMPLE = (
     "shared-storage-stalls",
     "leader-disk-hangs",
     "leader-dies-while-disks-are-slow",
+    "leader-dies-beside-a-slow-voter-with-the-highest-id",
     "leases-are-reused-ahead-of-the-leader",
     "members-change-ahead-of-the-leader",
     "clients-return-with-ended-leases",

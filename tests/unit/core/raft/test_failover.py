@@ -86,13 +86,75 @@ def test_a_voter_neither_polls_nor_answers_polls_while_it_syncs_its_vote():
     node = follower()
     node.report_gone(3)
     node.step(message(MessageType.VOTE, term=2, log_term=1, index=1))
-    assert node.take_ready().must_sync
+    written = node.take_ready().stable
     for _ in range(30):
         node.tick()
-    node.step(message(MessageType.PRE_VOTE, term=3, log_term=1, index=1))
-    ready = node.take_ready()
-    assert not ready.messages
-    assert [each.type for each in ready.after_sync] == [MessageType.PRE_VOTE_RESPONSE]
+    poll = message(MessageType.PRE_VOTE, 3, term=3, log_term=1, index=1)
+    node.step(poll)
+    assert drain(node).messages == []
+    node.stable(*written)
+    node.step(poll)
+    assert [(each.type, each.reject) for each in drain(node).messages] == [(MessageType.PRE_VOTE_RESPONSE, False)]
+
+
+def timed_out_candidate(**config):
+    """Return member 1, which was a candidate of term 2, and has polled several times since."""
+    node = follower(**config)
+    node.campaign(transferred=True)
+    drain(node)
+    for _ in range(100):
+        node.tick()
+    assert (node.role, node.term) == (Role.PRE_CANDIDATE, 2)
+    return node
+
+
+def test_a_late_vote_counts_together_with_earlier_ones():
+    node = timed_out_candidate(voters=(1, 2, 3, 4, 5))
+    node.step(message(MessageType.PRE_VOTE_RESPONSE, 4, term=3))
+    for voter in (2, 2, 3):
+        assert node.role is Role.PRE_CANDIDATE
+        node.step(message(MessageType.VOTE_RESPONSE, voter, term=2))
+    assert (node.role, node.term) == (Role.LEADER, 2)
+
+
+def test_a_late_vote_counts_after_a_rival_has_ended_the_poll():
+    node = timed_out_candidate()
+    node.step(message(MessageType.PRE_VOTE, 3, term=3, log_term=1, index=2))
+    assert node.role is Role.FOLLOWER
+    node.step(message(MessageType.VOTE_RESPONSE, term=2))
+    assert (node.role, node.term) == (Role.LEADER, 2)
+
+
+def test_late_rejections_neither_count_nor_end_the_poll():
+    node = timed_out_candidate()
+    for voter in (2, 3):
+        node.step(message(MessageType.VOTE_RESPONSE, voter, term=2, reject=True))
+    assert node.role is Role.PRE_CANDIDATE
+
+
+@pytest.mark.parametrize("vote_term", [2, 3])
+def test_a_member_that_has_left_the_term_never_wins_by_a_late_vote(vote_term):
+    node = timed_out_candidate()
+    node.step(message(MessageType.VOTE, 3, term=3, log_term=1, index=1))
+    node.step(message(MessageType.VOTE_RESPONSE, term=vote_term))
+    assert (node.role, node.term) == (Role.FOLLOWER, 3)
+
+
+def test_a_member_that_has_followed_a_leader_never_wins_its_term_by_a_late_vote():
+    node = timed_out_candidate()
+    node.step(message(MessageType.HEARTBEAT, 3, term=2))
+    node.report_gone(3)
+    node.step(message(MessageType.VOTE_RESPONSE, term=2))
+    assert node.role is Role.PRE_CANDIDATE
+
+
+def test_a_leader_that_has_stepped_down_does_not_win_its_term_again():
+    node = timed_out_candidate()
+    node.step(message(MessageType.VOTE_RESPONSE, 2, term=2))
+    while node.role is Role.LEADER:
+        node.tick()
+    node.step(message(MessageType.VOTE_RESPONSE, 3, term=2))
+    assert (node.role, node.term) == (Role.FOLLOWER, 2)
 
 
 def test_a_change_of_members_is_forwarded_without_a_term():
