@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.core.alarms.revisions import describe_revisions
 from actcd.core.membership.cluster import cluster_id_of
 from actcd.core.membership.force_new_cluster import is_removal_credible
-from actcd.core.membership.lost_data import DIVERGED
 from actcd.core.membership.member import Member
 from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
+from actcd.core.seats.cause import Cause
 from actcd.core.seats.report import NoReport, Report, State
 from actcd.core.seats.survey import names, place_of, seat_of
 
@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from actcd.core.types import MemberId
 
 NEVER_FOUNDS: Final = "all members are empty, and found-cluster is never. Restore a backup with `actcd cluster restore`"
-REPLACED: Final = "a restore has replaced its cluster"
-"""The note of a superseded seat that joins the restored cluster by itself."""
 
 
 class Wait(NamedTuple):
@@ -100,7 +98,7 @@ def own_step(own: Report, survey: Survey, earlier: Survey | None, policy: Policy
             return Become(State.MEMBER)
         case State.SUPERSEDED | State.DAMAGED | State.REMOVED if _awaits_restored(own, survey):
             return Wait("a leader of the restored cluster that lists it")
-        case State.SUPERSEDED if own.note == DIVERGED:
+        case State.SUPERSEDED if own.cause is Cause.DIVERGED:
             return Wait(
                 f"a person: {own.note}. Save the data of both sides with `actcd snapshot save`, and give the wanted "
                 "file to `actcd cluster restore`"
@@ -134,7 +132,7 @@ def _may_be_replaced(member: Report, survey: Survey) -> bool:
     return any(
         it.state is State.HELD
         or it.succeeds(member.cluster_id)
-        or (it.note == REPLACED and it.cluster_id == member.cluster_id)
+        or (it.cause is Cause.REPLACED and it.cluster_id == member.cluster_id)
         for it in survey.heard
     )
 
@@ -201,7 +199,7 @@ def _keeps_restored_ids(answer: Report | NoReport, own: Report) -> bool:
 
 def _yield_to_successor(own: Report, survey: Survey) -> Become | None:
     if any(own.cluster_id in report.replaced for report in survey.heard):
-        return Become(State.SUPERSEDED, REPLACED)
+        return Become(State.SUPERSEDED, Cause.REPLACED.value)
     for report in survey.heard:
         if report.succeeds(own.cluster_id):
             return Become(State.SUPERSEDED, f"its cluster was given up, and {report.name} has recovered a new one")
@@ -221,7 +219,7 @@ def _yield_to_double(own: Report, survey: Survey) -> Become | None:
 def _make_way(own: Report, survey: Survey) -> MoveAside | None:
     for report in survey.reports:
         if report.is_leader and own.cluster_id in report.replaced and own.name in dict(report.listed):
-            return MoveAside(f"{REPLACED} by {report.cluster_id:x}")
+            return MoveAside(f"a restore has replaced its cluster by {report.cluster_id:x}")
     return None
 
 
@@ -230,7 +228,7 @@ def _awaits_restored(own: Report, survey: Survey) -> bool:
     if any(own.cluster_id in report.replaced for report in survey.heard):
         return True
     leaders = [report for report in survey.reports if report.is_leader and report.cluster_id != own.cluster_id]
-    return own.note == REPLACED and not leaders
+    return own.cause is Cause.REPLACED and not leaders
 
 
 def _join(own: Report, survey: Survey) -> Begin | None:

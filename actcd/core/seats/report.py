@@ -10,6 +10,7 @@ from actcd.core.expiry import Expiry
 from actcd.core.membership.member import MalformedMember, Member, member_from_fields
 from actcd.core.membership.version import MalformedVersion, Version
 from actcd.core.seats.backup import ArchiveState
+from actcd.core.seats.cause import Cause, cause_in
 from actcd.core.seats.failing_extensions import FailingExtension
 from actcd.core.seats.listed import Seat
 from actcd.core.secret import without_secrets
@@ -66,7 +67,7 @@ class Report(NamedTuple):
     """The release of etcd that it reports to clients."""
     cluster_id: int = 0
     note: str = ""
-    """Why it is no member, or why it must not found a cluster."""
+    """Why it is no member, or why it must not found a cluster. Decisions use `cause`, never this text."""
     waiting: str = ""
     """The reason for its wait, which completes "waits for"; empty if it does not wait."""
     members: tuple[Member, ...] = ()
@@ -118,6 +119,10 @@ class Report(NamedTuple):
     @property
     def is_leader(self) -> bool:
         return self.state is State.MEMBER and self.log.leader == self.id
+
+    @property
+    def cause(self) -> Cause | None:
+        return cause_in(self.note)
 
     @property
     def voters(self) -> tuple[Member, ...]:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.core.membership.lost_data import DIVERGED
 from actcd.core.membership.strict_reconfig import quorum
+from actcd.core.seats.cause import Cause
 from actcd.core.seats.listed import Seat
 from actcd.core.seats.report import NoReport, Report, State
 from actcd.core.seats.space import missing_bytes
@@ -160,7 +160,7 @@ class Survey(NamedTuple):
         answer = self.answer(seat)
         if isinstance(answer, NoReport):
             return f"{seat.name} does not report ({answer.reason})"
-        if answer.note == DIVERGED:
+        if answer.cause is Cause.DIVERGED:
             return f"{seat.name} waits for {answer.waiting or 'a person'}"
         if answer.state is not State.MEMBER:
             return f"{seat.name} is {answer.state.value}"

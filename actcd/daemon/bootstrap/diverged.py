@@ -10,30 +10,30 @@ from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.membership.lost_data import DIVERGED, DIVERGED_ADVICE
+from actcd.core.seats.cause import Cause, cause_in
+from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.marks import write_mark
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from actcd.files.filesystem import FileSystem
 
-_NAME: Final = "superseded"
-_CONTENT: Final = f"{DIVERGED}\n".encode()
+_NAME: Final = State.SUPERSEDED.value
 
 
 def mark_diverged(member: Path, fs: FileSystem) -> None:
     """Create the mark in the folder *member*, if the disk allows it."""
-    with suppress(OSError), closing(fs.create(member / _NAME)) as file:
-        file.write_at(0, _CONTENT)
-        file.fdatasync()
-        fs.fsync_folder(member)
+    with suppress(OSError):
+        write_mark(member, State.SUPERSEDED, Cause.DIVERGED.value, fs)
 
 
 def is_diverged(member: Path, fs: FileSystem) -> bool:
     if not fs.exists(member / _NAME):
         return False
     with closing(fs.open_to_read(member / _NAME)) as file:
-        return file.read_at(0, file.size()) == _CONTENT
+        return cause_in(file.read_at(0, file.size()).decode(errors="replace").strip()) is Cause.DIVERGED
 
 
 def expect_not_diverged(member: Path, fs: FileSystem) -> None:

@@ -30,10 +30,11 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import ASIDE, DIRECTORY_MODE, FILE_MODE, RECOVERED, RECOVERING
+from actcd.daemon.bootstrap.marks import write_mark
 from actcd.files.bad_blocks import copy_readable, is_bad_block
 from actcd.files.datasync import sync_path
 from actcd.files.errors import naming
-from actcd.files.filesystem import exists, files_in, free_bytes
+from actcd.files.filesystem import PosixFileSystem, exists, files_in, free_bytes
 from actcd.files.owners import as_owner, nearest_existing
 from actcd.files.replace import replacing
 from actcd.files.streams import read_file, remove_tree
@@ -99,8 +100,7 @@ class SeatFolder:
         return reason.strip() or f"it is marked as {state.value}"
 
     def mark(self, state: State, reason: str) -> None:
-        (self.member / state.value).touch()  # which may succeed on a full disk
-        _write(self.member / state.value, reason)
+        write_mark(self.member, state, reason, PosixFileSystem())
 
     def unmark(self, state: State) -> None:
         (self.member / state.value).unlink(missing_ok=True)

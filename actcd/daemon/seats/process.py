@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Final, Protocol, assert_never
 from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.messages.seat import Decided, Waiting
 from actcd.actors.seat.actor import policy_of
-from actcd.core.membership.lost_data import DIVERGED, Diverged
+from actcd.core.membership.lost_data import Diverged
+from actcd.core.seats.cause import Cause
 from actcd.core.seats.listed import Seat
 from actcd.core.seats.own_step import Become, Begin, MoveAside, Start
 from actcd.core.seats.report import NOBODY, Report, State
@@ -123,7 +124,7 @@ class _ActorRun(ThreadActorSystem):
             if damage := damage_in(error, self._folders):
                 raise _Unfit(State.DAMAGED, damage)
             if isinstance(error, Diverged):
-                raise _Unfit(State.SUPERSEDED, DIVERGED)
+                raise _Unfit(State.SUPERSEDED, Cause.DIVERGED.value)
         super().exit_if_crashed()
 
 

@@ -7,6 +7,7 @@ import pytest
 
 from actcd import Client
 from actcd.core.membership.lost_data import DIVERGED
+from actcd.core.seats.cause import Cause
 from tests.e2e.cluster import Cluster
 from tests.e2e.clusters.seat_keys import fill
 from tests.e2e.harness import wait_for
@@ -59,7 +60,7 @@ def test_a_seat_whose_writes_the_others_have_lost_waits_for_a_person(seats):
     for _ in range(2):
         seats.launch("a")
         seats.wait_until(lambda status: status["seats"][0]["role"] == "superseded", "a has stopped")
-        seats.wait_until(lambda status: DIVERGED in status["waitingFor"], "the status has the reason")
+        seats.wait_until(lambda status: Cause.DIVERGED.value in status["waitingFor"], "the status has the reason")
         seats["a"].kill()
     assert seats["a"].command("restore", str(seats["a"].data_dir), "--yes").returncode == 0
     seats.launch("a")

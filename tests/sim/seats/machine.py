@@ -10,7 +10,8 @@ from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.messages.seat import Decided
 from actcd.actors.seat.actor import SeatActor, policy_of
 from actcd.config.schema import Config, SeatSettings
-from actcd.core.membership.lost_data import DIVERGED, Diverged
+from actcd.core.membership.lost_data import Diverged
+from actcd.core.seats.cause import Cause
 from actcd.core.seats.listed import Seat
 from actcd.core.seats.own_step import Become, Begin, MoveAside, Start
 from actcd.core.seats.report import Report, State
@@ -63,7 +64,9 @@ class Disk(SimMember):
             self.machine.soon(lambda: self.machine.wait(State.DAMAGED, damage, self.id, self.cluster_id))
             self.host.end()
         elif isinstance(error, Diverged) and self._cluster.checks.allow_fork:
-            self.machine.soon(lambda: self.machine.wait(State.SUPERSEDED, DIVERGED, self.id, self.cluster_id))
+            self.machine.soon(
+                lambda: self.machine.wait(State.SUPERSEDED, Cause.DIVERGED.value, self.id, self.cluster_id)
+            )
             self.host.end()
         else:
             super().crashed(actor, error)
@@ -192,7 +195,7 @@ class Machine:
         elif disk.damage:
             self.wait(State.DAMAGED, disk.damage, cluster_id=disk.cluster_id)
         elif disk.is_diverged:
-            self.wait(State.SUPERSEDED, DIVERGED, cluster_id=disk.cluster_id)
+            self.wait(State.SUPERSEDED, Cause.DIVERGED.value, cluster_id=disk.cluster_id)
         else:
             self.wait(State.STARTING, cluster_id=disk.cluster_id)
 

@@ -5,10 +5,11 @@ import json
 import pytest
 
 from actcd.core.membership.cluster import cluster_id_of
+from actcd.core.seats.cause import Cause
 from actcd.core.seats.leader_step import Add, CompareHashes, Move, Promote, Remove, Transfer
 from actcd.core.seats.listed import Policy
 from actcd.core.seats.memory import AGREED_S, STEADY_S
-from actcd.core.seats.own_step import REPLACED, Become, Begin, MoveAside, Start, Vote, Wait, own_step
+from actcd.core.seats.own_step import Become, Begin, MoveAside, Start, Vote, Wait, own_step
 from actcd.core.seats.recovery import (
     Predecessor,
     Refused,
@@ -432,8 +433,8 @@ def without_majority():
     [
         ({"state": State.HELD}, False),
         ({"state": State.STARTING, "cluster_id": 5, "replaced": (CLUSTER,)}, False),
-        ({"state": State.SUPERSEDED, "note": REPLACED}, False),
-        ({"state": State.SUPERSEDED, "note": REPLACED, "cluster_id": 5}, True),
+        ({"state": State.SUPERSEDED, "note": Cause.REPLACED.value}, False),
+        ({"state": State.SUPERSEDED, "note": Cause.REPLACED.value, "cluster_id": 5}, True),
         ({"state": State.DAMAGED}, True),
     ],
 )
