@@ -3,6 +3,9 @@
 The order is: remove members whose seats have lost them; remove dead members that are not listed; store changed
 addresses; promote the learner; add an empty seat as a learner; remove live members that are not listed, the leader
 last. Raft makes each change safe for the data. The conditions here keep the cluster available.
+
+No address is stored, by a move or an addition, while an unlisted member is silent. This cluster may be a copy of that
+member's, and only its stored addresses show that (Survey.confirmed_urls).
 """
 
 from __future__ import annotations
@@ -117,16 +120,16 @@ class _Leader:
                 yield from self._replace(member, self._seats[member.id])
         if own.alarmed:
             yield from self._explain_alarms()
-        for member in self._unlisted:
-            if self._survey.running(member, own.cluster_id) is None and member.id not in self._connected:
-                yield self._remove_unlisted(member)
-        yield from self._moves()
+        silent = [member for member in self._unlisted if self._is_silent(member)]
+        yield from map(self._remove_unlisted, silent)
+        if not silent:
+            yield from self._moves()
         learners = [member for member in own.members if member.is_learner]
         for learner in learners:
             yield self._advance(learner) if learner.id in self._seats else self._remove_unlisted(learner)
         for seat in self._vacant:
             step = self._admit(seat)
-            if not learners or isinstance(step, Wait):
+            if not (learners or silent) or isinstance(step, Wait):
                 yield step
         ailing = [member for member in own.voters if member.id in self._seats and member not in self._healthy]
         if ailing:
@@ -135,6 +138,9 @@ class _Leader:
             yield self._remove_unlisted(min(self._unlisted, key=lambda member: member.id == own.id))
         elif self._has_voting_copy() and (comparison := self._unless_hashes_differ(self._voting)):
             yield comparison
+
+    def _is_silent(self, member: Member) -> bool:
+        return self._survey.running(member, self._own.cluster_id) is None and member.id not in self._connected
 
     def _has_voting_copy(self) -> bool:
         """Such a member confirms its store within seconds, unless a voter differs."""

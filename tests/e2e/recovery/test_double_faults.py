@@ -108,6 +108,36 @@ def test_a_smaller_copy_leaves_its_original_alone(seats, tmp_path):
 
 
 @pytest.mark.extended
+def test_a_copy_that_starts_first_leaves_an_original_without_the_list_alone(seats, tmp_path):
+    """43. `members-min` keeps the copy from removing the third member before the original runs."""
+    with closing(Cluster(tmp_path / "original", proxied=False)) as original:
+        original.directory.mkdir()
+        original.found(3)
+        write(original.members[0], "old")
+        *copied, left = original.members
+        for member in original.members:
+            member.kill()
+        seats.settings["members-min"] = 5
+        for member in copied:
+            shutil.copytree(member.data_dir, seats[member.name].data_dir)
+        names = [*(member.name for member in copied), "new"]
+        seats.write_list(names)
+        seats.launch(names)
+        seats.wait_until(lambda status: "a lower members-min" in status["waitingFor"], "the copy has a leader")
+        for member in original.members:
+            member.launch()
+        seats.wait_until(lambda status: "If this cluster is a copy" in status["waitingFor"], "the original answers")
+        write(seats[names[0]], "staging")
+        assert (count(left, "old"), count(left, "staging")) == (20, 0)
+        with seats.client(names[:1]) as client:
+            client.admin.remove_member(original.member_id(left))
+        seats.complete()
+        for name in names:
+            lines = seats[name].log_path.read_text().splitlines()
+            assert not [line for line in lines if "started remote peer" in line and left.peer_url in line]
+
+
+@pytest.mark.extended
 def test_a_cluster_moves_and_shrinks_at_once(seats):
     seats.settings["members-min"] = 1
     ids, values = seats.found("abc"), fill(seats)

@@ -18,6 +18,9 @@ from actcd.wal.segment import read_written, segment_names
 from tests.sim.seats.machine import Disk, seats_of
 from tests.sim.seats.world import World
 
+COPY_SHAPES = {3: ((1, 0), (2, 1), (3, 2)), 5: ((1, 0), (3, 0), (4, 1))}
+"""By the size of the original: the numbers of copied volumes, and of new seats."""
+
 
 def strike(world):
     random = Random(f"double fault {world.seed}")
@@ -84,28 +87,54 @@ def recovery_beside_damage(world, random):
 
 
 def copy_of_another_size(world, random):
-    """Copies of some volumes start at other addresses. The original may be unreachable at first."""
-    numbers = [*random.sample(sorted(world.listed), len(world.listed)), *sorted(world.machines.keys() - world.listed)]
-    size = random.choice([size for size in (1, 3, 5) if size != len(world.listed)])
-    staging = World(world.seed, numbers[:size], original=world)
+    """Copies of some volumes start at other addresses, before or after their original."""
+    world.shows_list = random.random() < 0.3
+    staging = copy_volumes(world, random, *random.choice(COPY_SHAPES[len(world.listed)]))
+    start = random.choice((copy_starts_first, original_starts_first))
+    start(staging, random.choice((0.0, random.uniform(0.0, 15.0), random.uniform(0.0, 15.0))))
+
+
+def copy_volumes(world, random, copied_count, new_count):
+    """Stop *world*. Return a world at other addresses, with copies of some volumes, and seats with new names."""
+    copied = random.sample(sorted(world.listed), copied_count)
+    staging = World(world.seed, [*copied, *sorted(world.machines.keys() - world.listed)[:new_count]], original=world)
     staging.allow_fork()
-    for number in sorted(staging.listed & world.listed):
-        machine, disk = world.machines[number], world.machines[number].disk
-        machine.stop()
+    for number in sorted(world.listed):
+        world.machines[number].stop()
+    for number in sorted(copied):
+        disk = world.machines[number].disk
         twin = Disk(staging.machines[number], staging, Begin(disk.id, disk.cluster_id, (), is_founder=False))
         twin.begin = None
         twin.put_back(disk.copy(to=twin))
         staging.machines[number].disk = twin
         staging.check_first_start(twin)
-        machine.start()
-    staging.network.cuts |= {(f"m{one}", f"m{other}") for one in staging.listed for other in numbers[size:]}
-    world.schedule.after(random.choice((0.0, random.uniform(0.0, 15.0))), staging.network.cuts.clear)
+    return staging
+
+
+def copy_starts_first(staging, delay_s):
+    staging.schedule.after(delay_s, staging.original.start)
+    _run_copy(staging)
+
+
+def original_starts_first(staging, delay_s):
+    """The copy reaches the original only after *delay_s*."""
+    staging.original.start()
+    unlisted = staging.original.listed - staging.listed
+    staging.network.cuts |= {(f"m{one}", f"m{other}") for one in staging.listed for other in unlisted}
+    staging.schedule.after(delay_s, staging.network.cuts.clear)
+    _run_copy(staging)
+
+
+def _run_copy(staging):
+    world = staging.original
     staging.start()
-    if size > 1:
+    world.run(17.0)
+    world.shows_list = True  # the copy does not remove members without a list by itself
+    if len(staging.listed) > 1:
         staging.acknowledged = world.acknowledged[:1]
         staging.settle()
     else:
-        world.run(20.0)
+        world.run(3.0)
         [(_, reason)] = staging.waiting().values()
         if "may be a copy" not in reason:
             raise Failure(f"the copy of one member waits for {reason}")

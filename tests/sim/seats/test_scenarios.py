@@ -228,6 +228,15 @@ def test_one_seat_is_replaced_ten_times():
     assert len(world.places) == 13
 
 
+@pytest.mark.parametrize("start", [double_faults.copy_starts_first, double_faults.original_starts_first])
+@pytest.mark.parametrize("shape", [(3, 0), pytest.param((4, 1), marks=extended)])
+def test_a_copy_never_dials_an_original_without_a_list_that_answers_late(shape, start):
+    """43. It answers just before the copy would remove its members."""
+    world = founded((1, 2, 3, 4, 5))
+    world.shows_list = False
+    start(double_faults.copy_volumes(world, Random(SEED), *shape), 9.5)
+
+
 @pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=extended) for seed in range(2, 21))])
 def test_random_faults(seed):
     world, failure = run(seed)

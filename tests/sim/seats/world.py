@@ -79,6 +79,8 @@ class SeatNetwork(Network):
                 return
             if to.reporter is None:
                 answer(NoReport("connection refused"))
+            elif owner is not world and not owner.shows_list:
+                answer(decode_answer(404, b""))
             else:
                 to.reporter.tell(Describe(0, SimpleNamespace(tell=returns)))
 
@@ -100,6 +102,8 @@ class World:
         self.schedule = original.schedule if original else Schedule(Random(f"schedule {seed}"), self.trace)
         self.network = SeatNetwork(self)
         self.has_faults = self.is_idle = False
+        self.shows_list = True
+        """If not, its members answer a copy as those with `initial-cluster` do."""
         self.network.calm = True
         self.machines = {number: Machine(number, self, listed) for number in MACHINES}
         self.places = {}

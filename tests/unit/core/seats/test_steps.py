@@ -176,6 +176,20 @@ def test_a_changed_address_is_stored():
     assert scene.lead() == Move(member("c"))
 
 
+@pytest.mark.parametrize(("listed", "stored", "step"), [("abc", "http://old:1", Move), ("abcxy", seat("c").url, Add)])
+def test_no_address_is_stored_while_an_unlisted_member_is_silent(listed, stored, step):
+    """43."""
+    scene = Scene(listed, "abcd")
+    scene.change("abcd", members=(member("a"), member("b"), member("c", peer_urls=(stored,)), member("d")))
+    assert isinstance(scene.lead(), step)
+    scene.answers["d"] = SILENT
+    assert "before it removes d" in scene.lead().reason
+    scene.connected = {ord("d")}
+    assert isinstance(scene.lead(), step)
+    scene.connected = set()
+    assert scene.lead(AGREED_S) == Remove(member("d"), "it is not listed")
+
+
 def test_a_forced_member_convinces_nobody():
     """27."""
     scene = Scene()
