@@ -6,6 +6,10 @@ imagePullSecrets: []
 # 1, 3, 5, 7 or 9. Change it with `helm upgrade`: `kubectl scale` does not change the list of members.
 replicas: 3
 
+# In a rolling upgrade, a new pod runs this long before the next one stops. It must cover the time for which the
+# cluster's DNS caches a pod's old address. Evictions ignore it, and so does Kubernetes before 1.34.
+minReadySeconds: 30
+
 # Settings of actcd.sample.yaml, merged over the chart's. A change restarts the pods one at a time, except for limits,
 # extensions, log-level, members-min, found-cluster and rebuild-damaged, which running members follow.
 config: {}

@@ -10,6 +10,7 @@ from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
 from http.client import HTTPSConnection
+from itertools import pairwise
 
 import pytest
 import yaml
@@ -29,6 +30,8 @@ from tests.support.pki import Authority
 pytestmark = [pytest.mark.deploy, pytest.mark.timeout(1200)]
 
 CHART = ROOT / "deploy" / "chart"
+DNS_CACHE_S = 30
+"""The usual time for which a cluster's DNS keeps a pod's old address."""
 REQUIRED = "image=actcd:1,auth.existingSecret=root"
 EVERYTHING = "tls.enabled=true,tls.certManager.enabled=true,monitoring.alerts=true,monitoring.serviceMonitor=true"
 ARCHIVE = {
@@ -109,6 +112,10 @@ class Release:
 
     def pod_ids(self):
         return {pod.uid for pod in self.kubelet.pods.values()}
+
+    def creation_times_s(self):
+        stamps = [each["metadata"]["creationTimestamp"] for each in self.api("GET", "pods")["items"]]
+        return sorted(datetime.fromisoformat(each).timestamp() for each in stamps)
 
     def endpoints(self):
         return sorted(f"{pod.machine.address}:2379" for pod in self.kubelet.pods.values() if pod.is_ready)
@@ -231,11 +238,13 @@ def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
         for pod in release.kubelet.pods.values():
             served = partial(ssl.get_server_certificate, (pod.machine.address, 2379))
             wait_for(lambda served=served: served() == renewed, PATIENCE_S, "the renewed certificate is served")
-        for change in ({"image": "actcd:2"}, {"config": {"auto-compaction-retention": "2h"}}):
+        hurried = {"config": {"auto-compaction-retention": "2h"}, "minReadySeconds": 3}
+        for change, pause_s in (({"image": "actcd:2"}, DNS_CACHE_S), (hurried, 3)):
             pods = release.pod_ids()
             release.upgrade(change)
             assert release.complete(3) == members
             assert not release.pod_ids() & pods
+            assert all(later - earlier >= pause_s for earlier, later in pairwise(release.creation_times_s()))
             writer.assert_nothing_is_lost()
 
     exposed = "".join(pod.machine.page(2381, "/metrics")[1] for pod in release.kubelet.pods.values())
@@ -285,7 +294,7 @@ def test_an_earlier_moment_is_restored_in_running_pods(release):
 
 def test_one_member_grows_gets_tls_and_outlasts_its_release(release):
     with ClientWriter(release.endpoints, release.connect) as writer:
-        notes = release.upgrade({"image": "actcd:1", "replicas": 1}).stdout
+        notes = release.upgrade({"image": "actcd:1", "replicas": 1, "minReadySeconds": 5}).stdout
         release.complete(1)
         release.follow_notes(notes)
         release.upgrade({"replicas": 3})
@@ -445,6 +454,12 @@ def test_a_rollback_that_would_cost_the_majority_is_refused(release):
     assert (release.folder / "actcd-shrink-guard.log").read_text().count("lose its majority") == 3
     release.helm("rollback", "actcd")  # to the deployed revision, as the message says
     release.upgrade({"replicas": 5})
+
+
+@pytest.mark.parametrize(("value", "pause_s"), [("60", 60), ("null", DNS_CACHE_S)])
+def test_the_pause_of_a_rollout_has_its_default_also_with_the_values_of_an_earlier_chart(value, pause_s):
+    (pods,) = of_kind("StatefulSet", rendered(f"minReadySeconds={value}"))
+    assert pods["spec"]["minReadySeconds"] == pause_s
 
 
 def test_the_chart_can_be_a_dependency():

@@ -22,8 +22,8 @@ spec:
   serviceName: {{ $name }}-peers
   # No pod is ready before the others run.
   podManagementPolicy: Parallel
-  # Clients reconnect to a restarted member before the next one stops.
-  minReadySeconds: 5
+  {{- /* With --reuse-values, a release of an earlier chart lacks this value. */}}
+  minReadySeconds: {{ .Values.minReadySeconds | default 30 | int }}
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
     whenScaled: Retain
