@@ -97,6 +97,15 @@ def test_a_voter_neither_polls_nor_answers_polls_while_it_syncs_its_vote():
     assert [(each.type, each.reject) for each in drain(node).messages] == [(MessageType.PRE_VOTE_RESPONSE, False)]
 
 
+def test_a_poll_for_the_term_that_is_being_synced_is_rejected_after_that_sync():
+    """Its sender learns of the term."""
+    node = follower()
+    node.report_gone(3)
+    node.step(message(MessageType.VOTE, term=2, log_term=1, index=1))
+    node.step(message(MessageType.PRE_VOTE, 3, term=2, log_term=1, index=1))
+    assert [(each.to, each.reject) for each in node.take_ready().after_sync] == [(2, False), (3, True)]
+
+
 def timed_out_candidate(**config):
     """Return member 1, which was a candidate of term 2, and has polled several times since."""
     node = follower(**config)
