@@ -336,6 +336,7 @@ def follower_applies_late(run):
 @illness(13.0)
 def all_apply_a_long_entry(run):
     length_s = run.random.choice((6.6, 9.4, 10.6, 12.0))
+    run.await_equal_stores()  # a member that stops one entry earlier is not ready
     for member in run.cluster.members:
         member.host.hold_entries(length_s + run.random.uniform(0.0, 1.0))
     run.wait(length_s - 0.5)

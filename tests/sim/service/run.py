@@ -199,6 +199,11 @@ class Run:
         self._await(lambda: any(it.role is Role.LEADER and it.log.matches(it.commit, it.term) for it in nodes))
         return max(node.term for node in nodes)
 
+    def await_equal_stores(self):
+        """Wait until all members have applied all committed entries."""
+        nodes = [member.raft for member in self.cluster.members]
+        self._await(lambda: min(node.applied for node in nodes) == max(node.commit for node in nodes))
+
     def reuse_lease(self):
         return LeaseReuser(self.cluster, next(self._leases) * IDS_PER_REUSER, self.followers)
 
