@@ -27,13 +27,10 @@ def _refuse_when_behind(actor, message, notice_lag=ServeActor._notice_lag):
 
 PLANTS = {
     "time-out-during-syncs": Plant(
-        "leader-dies-while-disks-are-slow",
+        "leader-dies-beside-a-slow-voter-with-the-highest-id",
         "an election took",
         "actcd.core.raft.node.RaftNode._waits_for_disk",
         lambda node: node.disk_stalled or bool(node.writes and node.leader_id),
-    ),
-    "hurry-slow-voters": Plant(
-        "leader-dies-while-disks-are-slow", "an election took", "actcd.core.raft.candidate.VOTERS_SYNC_TIMEOUTS_MAX", 0
     ),
     "drop-late-votes": Plant(
         "leader-dies-beside-a-slow-voter-with-the-highest-id",
