@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from itertools import count
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
+
+    from actcd.net.dialing import Address
 
 PORT: Final = 2379
 DEFAULT: Final = f"127.0.0.1:{PORT}"
@@ -24,6 +27,8 @@ class Endpoint(NamedTuple):
     """The name that the member's certificate must contain, if not *host*."""
     dial: Callable[[], Any] | None = None
     """Returns a connected socket, for a blocking client inside a member.  *host* is then only a name for messages."""
+    address: Address | None = None
+    """In the endpoint of a connection: the address of *host* that it has reached."""
 
     def __str__(self) -> str:
         """Return the endpoint as text for messages."""
@@ -33,6 +38,11 @@ class Endpoint(NamedTuple):
             return f"unix{'s' if self.tls else ''}://{self.host}"
         host = f"[{self.host}]" if ":" in self.host else self.host
         return f"{'https://' if self.tls else ''}{host}:{self.port}"
+
+    @property
+    def as_listed(self) -> Endpoint:
+        """The endpoint without the address of a connection."""
+        return self._replace(address=None)
 
     @property
     def authority(self) -> str:
@@ -84,13 +94,19 @@ def read_endpoint(text: str, *, tls: bool = False, server_name: str = "") -> End
 
 
 class Candidates:
-    """The endpoints in the order in which they are tried: the one that served last comes first."""
+    """The endpoints in the order in which they are tried: the one that served last comes first.
+
+    The same holds for the addresses of each endpoint.
+    """
 
     def __init__(self, endpoints: list[Endpoint]) -> None:
         self.listed = endpoints
         """The endpoints in the order of the program, of DNS or of the cluster."""
         self.all = endpoints
         """In the order in which they are tried.  The list is replaced, never changed, so threads need no lock."""
+        self._ranks: dict[Endpoint, int] = {}
+        """The order of endpoints with addresses: negative after a success, and positive after a failure."""
+        self._outcomes = count(1)
 
     def replace(self, endpoints: list[Endpoint], shuffle: Callable[[list[Endpoint]], None] | None = None) -> None:
         """Replace the endpoints.  The current one stays first if it is among them."""
@@ -105,21 +121,32 @@ class Candidates:
         """Return all, the next one first."""
         return list(self.all)
 
+    def addresses_in_order(self, endpoint: Endpoint, addresses: list[Address]) -> list[Address]:
+        """Return the current *addresses* of *endpoint*, the next one first, and forget its former ones."""
+        for known in self._ranks.copy():
+            if known.as_listed == endpoint and known.address not in addresses:
+                self._ranks.pop(known, None)
+        return sorted(dict.fromkeys(addresses), key=lambda each: self._ranks.get(endpoint._replace(address=each), 0))
+
     def after(self, endpoint: Endpoint) -> list[Endpoint]:
         """Return all endpoints, rotated so that *endpoint* is the last."""
-        endpoints = self.all
+        endpoints, endpoint = self.all, endpoint.as_listed
         first = endpoints.index(endpoint) + 1 if endpoint in endpoints else 0
         return endpoints[first:] + endpoints[:first]
 
     def prefer(self, endpoint: Endpoint) -> None:
         """Try *endpoint* first from now on."""
-        endpoints = self.all
+        if endpoint.address is not None:
+            self._ranks[endpoint] = -next(self._outcomes)
+        endpoints, endpoint = self.all, endpoint.as_listed
         if endpoint in endpoints[1:]:
             first = endpoints.index(endpoint)
             self.all = endpoints[first:] + endpoints[:first]
 
     def skip(self, endpoint: Endpoint) -> None:
-        """Try the next endpoint first, if *endpoint* was the first."""
+        """Try the next endpoint first, if *endpoint* was the first.  Its address becomes its last."""
+        if endpoint.address is not None:
+            self._ranks[endpoint] = next(self._outcomes)
         first, *others = self.all
-        if first == endpoint:
+        if first == endpoint.as_listed:
             self.all = [*others, first]

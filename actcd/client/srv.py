@@ -6,23 +6,25 @@ from typing import TYPE_CHECKING
 
 from actcd.client.endpoints import read_endpoint
 from actcd.net import dns_srv
+from actcd.net.lookups import Lookup
 
 if TYPE_CHECKING:
     from actcd.client.endpoints import Endpoint
     from actcd.client.settings import Settings
 
 
-def look_up(settings: Settings) -> list[Endpoint]:
-    """Return the endpoints, the best first.  Waits for DNS; raises OSError.
+def look_up(settings: Settings) -> Lookup[tuple[dns_srv.SrvEndpoint, ...]]:
+    """Begin the lookup of the records, whose result() raises LookupFailed."""
+    return Lookup(dns_srv.find_clients, settings.srv_domain, settings.srv_name, dns_srv.lookup_srv)
+
+
+def endpoints_in(records: tuple[dns_srv.SrvEndpoint, ...], settings: Settings) -> list[Endpoint]:
+    """Return the endpoints of *records*, the best first; raises OSError.
 
     DNS is not authenticated.  So a client with TLS settings uses no record without TLS, and a host outside of the
     domain needs a certificate for the domain, unless the client has its own CA.
     """
     domain = settings.srv_domain.rstrip(".").lower()
-    try:
-        records = dns_srv.find_clients(settings.srv_domain, settings.srv_name, dns_srv.lookup_srv)
-    except dns_srv.LookupFailed as error:
-        raise OSError(str(error)) from error
     endpoints = []
     for record in records:
         is_vouched = settings.ca is not None or record.srv.target.lower().endswith(f".{domain}")

@@ -5,11 +5,14 @@ Python's own functions give the first address all the time, so that the second i
 
 from __future__ import annotations
 
+import math
 import socket
 import time
+from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.net.keep_alive import keep_alive
+from actcd.net.lookups import Lookup
 
 if TYPE_CHECKING:
     import asyncio
@@ -24,22 +27,46 @@ HEAD_START_S: Final = 0.3
 SHARE_S_MIN: Final = 0.5
 """Shortest time for one address of a blocking connection, so that many addresses do not rule out a distant host."""
 
+LOOKUP_SHARE: Final = 0.9
+"""Share of its caller's timeout that a lookup may take.  It ends first, so that the error names it."""
 
-def connect(host: str, port: int, timeout_s: float) -> socket.socket:
-    """Return a connection, whose timeout is the rest of *timeout_s*.  The addresses share the time.  Raises OSError."""
-    addresses = _alternating(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
+
+def look_up(host: str, port: int) -> Lookup[list[Address]]:
+    """Begin the lookup of the addresses of *host*."""
+    return Lookup(_addresses, host, port, is_local=host == "localhost" or _is_address(host))
+
+
+def has_several_hosts(addresses: Sequence[Address]) -> bool:
+    """Whether *addresses* have two of one family.  One of IPv4 and one of IPv6 are usually the same host."""
+    return len(set(addresses)) > len({address[0] for address in addresses})
+
+
+def connect(host: str, port: int, timeout_s: float, *, turn: int = 0) -> socket.socket:
+    """Return a connection, whose timeout is the rest of *timeout_s*.  Raises OSError.
+
+    Each further *turn* begins at the next address.
+    """
+    deadline_s = time.monotonic() + timeout_s
+    with look_up(host, port) as lookup:
+        lookup.wait(lookup.wait_limit_s(timeout_s))
+        addresses = _alternating(lookup.result(), turn)
+    return connect_any(addresses, deadline_s - time.monotonic())[0]
+
+
+def connect_any(addresses: Sequence[Address], timeout_s: float) -> tuple[socket.socket, Address]:
+    """Return a connection to the first of *addresses* that answers, and that one.  They share the time."""
     deadline_s = time.monotonic() + timeout_s
     failure: OSError | None = None
-    for tried, (family, kind, protocol, _, address) in enumerate(addresses):
+    for tried, address in enumerate(addresses):
         left_s = deadline_s - time.monotonic()
         if left_s <= 0:
             break
         made = None
         try:
-            made = socket.socket(family, kind, protocol)
+            made = socket.socket(*address[:3])
             keep_alive(made)
             made.settimeout(min(left_s, max(SHARE_S_MIN, left_s / (len(addresses) - tried))))
-            made.connect(address)
+            made.connect(address[4])
             made.settimeout(max(deadline_s - time.monotonic(), 0.001))
         except BaseException as error:
             if made is not None:
@@ -48,40 +75,57 @@ def connect(host: str, port: int, timeout_s: float) -> socket.socket:
                 raise
             failure = error
         else:
-            return made
+            return made, address
     raise failure or TimeoutError("timed out")
 
 
 async def connect_async(
-    host: str, port: int, prepare: Callable[[socket.socket], object] = lambda _: None
+    host: str,
+    port: int,
+    prepare: Callable[[socket.socket], object] = lambda _: None,
+    *,
+    timeout_s: float = math.inf,
+    turn: int = 0,
 ) -> socket.socket:
-    """Return a non-blocking connection to the first address that answers.  Raises OSError; has no timeout.
+    """Return a non-blocking connection to the first address that answers.  Raises OSError.
 
-    *prepare* is called with each socket before it connects.
+    *prepare* is called with each socket before it connects.  The caller enforces its *timeout_s*, which only shortens
+    the lookup.  Each further *turn* begins at the next address.
     """
+    with look_up(host, port) as lookup:
+        await lookup.wait_async(lookup.wait_limit_s(LOOKUP_SHARE * timeout_s))
+        late = None if lookup.is_over else lookup
+        return (await connect_any_async(_alternating(lookup.result(), turn), prepare, late))[0]
+
+
+async def connect_any_async(
+    addresses: Sequence[Address],
+    prepare: Callable[[socket.socket], object] = lambda _: None,
+    late: Lookup[list[Address]] | None = None,
+) -> tuple[socket.socket, Address]:
+    """Like connect_any(), without a timeout.  The answer of a *late* lookup replaces the untried addresses."""
     import asyncio  # the blocking client starts faster without it
 
-    try:  # an address needs no thread that asks DNS
-        found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_NUMERICHOST)
-    except socket.gaierror:
-        found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    if len(found) == 1:
-        return await _attempt(found[0], prepare)
-    untried = _alternating(found)
-    attempts: list[asyncio.Task[socket.socket]] = []
+    if len(addresses) == 1 and late is None:
+        return await _attempt(addresses[0], prepare), addresses[0]
+    untried = list(addresses)
+    attempts: dict[asyncio.Task[socket.socket], Address] = {}
     winner = None
     try:
         while winner is None:
+            if late is not None and late.is_over:
+                untried, late = [each for each in late.result() if each not in attempts.values()], None
             if untried:
-                attempts.append(asyncio.create_task(_attempt(untried.pop(0), prepare)))
-            pending = [each for each in attempts if not each.done()]
-            if pending:
+                address = untried.pop(0)
+                attempts[asyncio.create_task(_attempt(address, prepare))] = address
+            if pending := [each for each in attempts if not each.done()]:
+                events: list[asyncio.Future[Any]] = [*pending] if late is None else [*pending, late.future()]
                 timeout_s = HEAD_START_S if untried else None
-                await asyncio.wait(pending, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait(events, timeout=timeout_s, return_when=asyncio.FIRST_COMPLETED)
             winner = next((each for each in attempts if each.done() and each.exception() is None), None)
             if winner is None and not untried and all(each.done() for each in attempts):
-                return attempts[0].result()  # raises its error
-        return winner.result()
+                next(iter(attempts)).result()  # raises its error
+        return winner.result(), attempts[winner]
     finally:
         for attempt in attempts:
             if attempt is not winner and not attempt.cancel():
@@ -108,8 +152,27 @@ async def _attempt(address: Address, prepare: Callable[[socket.socket], object])
     return made
 
 
-def _alternating(addresses: Sequence[Address]) -> list[Address]:
-    """Return *addresses* with IPv4 and IPv6 alternating, because often a whole family is unreachable."""
+def _addresses(host: str, port: int) -> list[Address]:
+    return _alternating(socket.getaddrinfo(host, port, type=socket.SOCK_STREAM))
+
+
+def _is_address(host: str) -> bool:
+    try:
+        ip_address(host)
+    except ValueError:
+        return False
+    return True
+
+
+def _alternating(addresses: Sequence[Address], turn: int = 0) -> list[Address]:
+    """Return *addresses* with IPv4 and IPv6 alternating, because often a whole family is unreachable.
+
+    Each family is rotated by *turn*.
+    """
     families = [address[0] for address in addresses]
-    order = sorted(range(len(addresses)), key=lambda at: families[:at].count(families[at]))
-    return [addresses[at] for at in order]
+
+    def place(at: int) -> tuple[int, int]:
+        family = families[at]
+        return (families[:at].count(family) - turn) % families.count(family), families.index(family)
+
+    return [addresses[at] for at in sorted(range(len(addresses)), key=place)]

@@ -24,6 +24,7 @@ MODULES: Final = (
     "net/__init__.py",
     "net/dialing.py",
     "net/keep_alive.py",
+    "net/lookups.py",
     "net/undelivered.py",
     "net/tls/internals.py",
     "net/dns_srv.py",

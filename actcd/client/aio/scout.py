@@ -8,24 +8,24 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from actcd.client.drivers.aio import Channel
+from actcd.client.errors import Closed
 from actcd.client.leaderless import GAP_S_MAX, STAY_S_MAX
 from actcd.client.outcome import WireError
 
 if TYPE_CHECKING:
+    from actcd.client.aio.route import Route
     from actcd.client.aio.workers import Workers
-    from actcd.client.drivers.aio import Signal
-    from actcd.client.endpoints import Endpoint
+    from actcd.client.drivers.aio import Channel, Signal
     from actcd.client.settings import Settings
 
 
 class Scout:
-    """One search for the first of *endpoints* that answers."""
+    """One search for the first of *routes* that answers."""
 
-    def __init__(self, endpoints: list[Endpoint], settings: Settings, workers: Workers, closing: Signal) -> None:
+    def __init__(self, routes: list[Route], settings: Settings, workers: Workers, closing: Signal) -> None:
         self._found: list[Channel] = []
         self._is_taken = False
-        self._worker = workers.start(lambda: self._search(endpoints, settings, closing), "etcd next member")
+        self._worker = workers.start(lambda: self._search(routes, settings, closing), "etcd next member")
 
     @property
     def is_over(self) -> bool:
@@ -38,16 +38,16 @@ class Scout:
             return channel
         return None
 
-    async def _search(self, endpoints: list[Endpoint], settings: Settings, closing: Signal) -> None:
+    async def _search(self, routes: list[Route], settings: Settings, closing: Signal) -> None:
         timeout_s = min(settings.connect_timeout_s or STAY_S_MAX, STAY_S_MAX)  # close() waits for an attempt
-        for endpoint in endpoints:
-            if closing.count:
+        while routes and not closing.count:
+            route = routes.pop(0)
+            with suppress(WireError, OSError, ValueError, Closed):
+                await route.look_up(timeout_s, closing)
+                await self._offer(await route.connect(timeout_s), closing)
                 return
-            with suppress(WireError, OSError, ValueError):
-                context = settings.context(endpoint)
-                channel = await Channel.connect(endpoint, context, settings.limits, timeout_s, settings.proxies)
-                await self._offer(channel, closing)
-                return
+            if route.untried:
+                routes.insert(0, route)
 
     async def _offer(self, channel: Channel, closing: Signal) -> None:
         self._found.append(channel)

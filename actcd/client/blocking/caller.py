@@ -16,9 +16,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 from actcd.client import fixture_guard
 from actcd.client.blocking.line import LOST, Exchange, Line, Login
+from actcd.client.blocking.route import Route, result_of
 from actcd.client.blocking.scout import Scout
 from actcd.client.blocking.workers import Workers
-from actcd.client.drivers.blocking import Cancelled, Channel, Lock, Shield, Signal, now, run_blocking
+from actcd.client.drivers.blocking import Cancelled, Channel, Lock, Shield, Signal, now
 from actcd.client.drivers.system import jitter
 from actcd.client.durations import seconds_of
 from actcd.client.endpoints import Candidates, Endpoint
@@ -211,7 +212,8 @@ class Caller:
         if self._scout is None or self._scout.is_over:
             if self._leaderless.should_move(now(), jitter(), deadline_s - now() if self._renews else math.inf):
                 self.candidates.skip(endpoint)  # in case the Scout ends with its event loop
-                self._scout = Scout(self.candidates.after(endpoint), self.settings, self._workers, self.closing)
+                routes = self._routes(self.candidates.after(endpoint))
+                self._scout = Scout(routes, self.settings, self._workers, self.closing)
         elif (channel := self._scout.take()) is not None:
             self._retire()
             self._channels.append(channel)
@@ -283,7 +285,7 @@ class Caller:
                 if not is_wanted:
                     return None, True
                 if self.settings.srv_domain and (is_repeated or not self.candidates.all):
-                    self._discover(reasons)
+                    self._discover(deadline_s, reasons)
                 return self._try_endpoints(deadline_s, reasons)
             finally:
                 try:  # noqa: SIM105 - suppress() could be interrupted before the release
@@ -296,58 +298,76 @@ class Caller:
         finally:
             is_wanted = False
 
-    def _discover(self, reasons: dict[str, str]) -> None:
-        from actcd.client.srv import look_up
+    def _discover(self, deadline_s: float, reasons: dict[str, str]) -> None:
+        from actcd.client import srv
+        from actcd.net.dns_srv import LookupFailed
 
+        left_s = max(deadline_s - now(), CONNECT_S_MIN)
+        timeout_s = min(left_s / 2, self.settings.connect_timeout_s) if self.candidates.all else left_s
         try:
-            self.candidates.replace(run_blocking(lambda: look_up(self.settings)))
-        except OSError as error:
+            with srv.look_up(self.settings) as lookup:
+                records = result_of(lookup, timeout_s, self.closing)
+            self.candidates.replace(srv.endpoints_in(records, self.settings))
+        except (OSError, LookupFailed) as error:
             reasons[self.settings.srv_domain] = str(error)
 
+    def _routes(self, endpoints: list[Endpoint]) -> list[Route]:
+        return [Route(endpoint, self.candidates, self.settings) for endpoint in endpoints]
+
     def _try_endpoints(self, deadline_s: float, reasons: dict[str, str]) -> tuple[Line | None, bool]:
-        """Try each endpoint once.  Return the connection, or else whether another round may succeed."""
-        endpoints = self.candidates.in_order()
+        """Try each address once.  Return the connection, or else whether another round may succeed."""
+        routes = self._routes(self.candidates.in_order())
         if (present := self._present) is not None and present.channel.is_usable:  # it only needs a new token
-            endpoints.sort(key=lambda endpoint: endpoint != present.channel.endpoint)
-        may_pass = not endpoints
-        for endpoint in endpoints:
+            routes.sort(key=lambda route: route.endpoint != present.channel.endpoint.as_listed)
+        may_pass = not routes
+        while routes:
+            route = routes.pop(0)
             if self.closing.count:
                 raise Closed("the client is closed")
             if (line := self.line) is not None:  # by another thread
                 return line, True
-            left_s = deadline_s - now()
-            if reasons and left_s <= 0:
+            if reasons and now() >= deadline_s:
                 return None, True
-            share_s = left_s if endpoint is endpoints[-1] else left_s / 2  # leaves time for the others
             try:
-                line = self._line_to(endpoint, share_s, deadline_s)
+                line = self._line_to(route, deadline_s, is_last=not routes)
             except (WireError, OSError, ValueError) as error:
-                if self._waits_for_leader(str(error), endpoint, deadline_s):  # a refused login
-                    reasons[str(endpoint)] = str(error)
+                if self._waits_for_leader(str(error), route.endpoint, deadline_s):  # a refused login
+                    reasons[str(route.endpoint)] = str(error)
                     return None, True
-                self._retire()
-                self.candidates.skip(endpoint)
-                self._timeouts_count = self._timeouts_count + 1 if isinstance(error, TimeoutError) else 0
-                if str(endpoint) not in reasons:
-                    report(f"cannot connect to {endpoint}: {reason_of(error)}", is_failure=True)
-                if str(endpoint) not in reasons or not isinstance(error, TimeoutError):  # last attempts are short
-                    reasons[str(endpoint)] = reason_of(error)
+                self._leave(route, error, reasons)
                 may_pass |= not isinstance(error, MismatchError | ValueError)
+                if route.untried:
+                    routes.insert(0, route)
             except EtcdError:
                 raise
             except Cancelled:  # by a timeout of gevent, for example, against which there is no shield
-                self.candidates.skip(endpoint)
+                self.candidates.skip(route.endpoint)
                 raise
             else:
-                self.candidates.prefer(endpoint)
+                self.candidates.prefer(route.endpoint)
                 self._timeouts_count = 0
                 return line, True
         return None, may_pass
 
-    def _line_to(self, endpoint: Endpoint, connect_s: float, deadline_s: float) -> Line:
+    def _leave(self, route: Route, error: Exception, reasons: dict[str, str]) -> None:
+        """Record that an attempt on *route* has failed."""
+        self._retire()
+        self.candidates.skip(route.endpoint)
+        if not route.untried:
+            self._timeouts_count = self._timeouts_count + 1 if isinstance(error, TimeoutError) else 0
+        name, reason = str(route.endpoint), reason_of(error)
+        if route.lookup_failure:
+            reason += f", at an earlier address ({route.lookup_failure})"
+        if name not in reasons:
+            report(f"cannot connect to {name}: {reason}", is_failure=True)
+        if name not in reasons or not isinstance(error, TimeoutError):  # last attempts are short
+            reasons[name] = reason
+
+    def _line_to(self, route: Route, deadline_s: float, *, is_last: bool) -> Line:
         line = self._present
-        if line is None or line.channel.endpoint != endpoint or not line.channel.is_usable:
-            line = self._present = Line(self._connect_to(endpoint, connect_s), self.settings, None)
+        if line is None or line.channel.endpoint.as_listed != route.endpoint or not line.channel.is_usable:
+            line = self._present = Line(self._connect_to(route, deadline_s, is_last=is_last), self.settings, None)
+        route.endpoint = line.channel.endpoint
         token = self.login.current(line, deadline_s)
         line = self._present = Line(line.channel, self.settings, token)
         return line
@@ -360,13 +380,19 @@ class Caller:
                 with suppress(ValueError):  # in place, because another thread may be adding or removing one
                     self._channels.remove(old)
 
-    def _connect_to(self, endpoint: Endpoint, connect_s: float) -> Channel:
-        self._retire()
+    def _attempt_s(self, deadline_s: float, *, is_last: bool) -> float:
+        """Return the timeout for one lookup or connection.  It leaves time for the others, unless it *is_last*."""
+        left_s = deadline_s - now()
         factor = min(1 + self._timeouts_count // len(self.candidates.all), CONNECT_FACTOR_MAX)
-        timeout_s = max(min(factor * self.settings.connect_timeout_s, connect_s), CONNECT_S_MIN)
-        context, began_s = self.settings.context(endpoint), now()
+        return max(min(factor * self.settings.connect_timeout_s, left_s if is_last else left_s / 2), CONNECT_S_MIN)
+
+    def _connect_to(self, route: Route, deadline_s: float, *, is_last: bool) -> Channel:
+        self._retire()
+        endpoint, began_s = route.endpoint, now()
         try:
-            channel = Channel.connect(endpoint, context, self.settings.limits, timeout_s, self.settings.proxies)
+            route.look_up(self._attempt_s(deadline_s, is_last=is_last), self.closing)
+            is_last &= not route.has_several_members
+            channel = route.connect(self._attempt_s(deadline_s, is_last=is_last))
         finally:
             self._leaderless.prolong(now() - began_s)
         self._channels.append(channel)

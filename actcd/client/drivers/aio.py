@@ -11,14 +11,19 @@ from contextvars import Context
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
 
-from actcd.client.drivers.aio_channel import Channel
+from actcd.client.drivers.aio_channel import Channel, check_loop_kind
 from actcd.client.drivers.aio_job import Job, JobFunction
 from actcd.client.drivers.aio_shield import Shield, Shielded
 from actcd.client.drivers.system import now
+from actcd.net import dialing
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import Awaitable, Callable, Generator
     from types import TracebackType
+
+    from actcd.net.dialing import Address
+    from actcd.net.lookups import Lookup
 
 __all__ = [
     "Background",
@@ -32,6 +37,7 @@ __all__ = [
     "Signal",
     "Startable",
     "complete",
+    "connect_any",
     "coroutine_function",
     "current",
     "for_caller",
@@ -39,6 +45,7 @@ __all__ = [
     "now",
     "opened",
     "run_blocking",
+    "wait_for_lookup",
     "wait_in_place",
 ]
 
@@ -98,8 +105,20 @@ def interrupts_client() -> bool:
 
 
 async def run_blocking(function: Callable[[], T]) -> T:
-    """Call *function*, which waits for the disk or for DNS, on another thread."""
+    """Call *function*, which waits for the disk, on another thread."""
     return await asyncio.to_thread(function)
+
+
+async def wait_for_lookup(lookup: Lookup[Any], timeout_s: float) -> None:
+    """Wait until *lookup* is over, or for *timeout_s*."""
+    await lookup.wait_async(timeout_s)
+
+
+async def connect_any(addresses: list[Address], timeout_s: float) -> tuple[socket.socket, Address]:
+    """Return a connection to the first of *addresses* that answers, and that one; raises WireError and OSError."""
+    check_loop_kind()
+    async with asyncio.timeout(timeout_s):
+        return await dialing.connect_any_async(addresses)
 
 
 def wait_in_place(signal: Signal, timeout_s: float) -> None:

@@ -92,14 +92,16 @@ class Channel:
         limits: Limits,
         timeout_s: float,
         proxies: Proxies = DIRECT,
+        plug: socket.socket | None = None,
     ) -> Channel:
-        """Connect, and wait for the server's SETTINGS; raises WireError and OSError."""
-        if isinstance(asyncio.get_running_loop(), getattr(asyncio, "ProactorEventLoop", ())):
-            raise MismatchError("on Windows, AsyncClient needs asyncio.SelectorEventLoop instead of the default loop")
+        """Connect, unless a connected *plug* is given, and wait for the SETTINGS; raises WireError and OSError."""
+        check_loop_kind()
         channel = None
         try:
             async with asyncio.timeout(timeout_s):
-                plug = await _connect(endpoint, proxies)
+                plug = plug or await _connect(endpoint, proxies, timeout_s)
+                if endpoint.port is not None:
+                    plug.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 channel = cls(endpoint, plug, Wire(endpoint, context, limits))
                 channel._loop.add_reader(plug, channel._read)
                 channel._flush()
@@ -338,14 +340,18 @@ class Channel:
             self._end("the connection was closed by the client")
 
 
-async def _connect(endpoint: Endpoint, proxies: Proxies) -> socket.socket:
+def check_loop_kind() -> None:
+    """Raise MismatchError if the running loop cannot watch sockets."""
+    if isinstance(asyncio.get_running_loop(), getattr(asyncio, "ProactorEventLoop", ())):
+        raise MismatchError("on Windows, AsyncClient needs asyncio.SelectorEventLoop instead of the default loop")
+
+
+async def _connect(endpoint: Endpoint, proxies: Proxies, timeout_s: float) -> socket.socket:
     host, port = endpoint.host, endpoint.port
     if port is None:
         return await _connected(unix_family(), host)
     proxy = proxies.for_host(host, port, secure=True)
-    plug = await (connect_async(host, port) if proxy is None else tunnel_async(proxy, host, port))
-    plug.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return plug
+    return await (connect_async(host, port, timeout_s=timeout_s) if proxy is None else tunnel_async(proxy, host, port))
 
 
 async def _connected(family: int, address: Any) -> socket.socket:  # as the family has it

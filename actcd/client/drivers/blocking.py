@@ -12,10 +12,15 @@ from actcd.client.drivers.blocking_channel import WAIT_S_MAX, Channel
 from actcd.client.drivers.blocking_job import Job, JobFunction
 from actcd.client.drivers.blocking_shield import Shield, Shielded
 from actcd.client.drivers.system import now
+from actcd.net import dialing
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import Callable
     from types import TracebackType
+
+    from actcd.net.dialing import Address
+    from actcd.net.lookups import Lookup
 
 __all__ = [
     "Background",
@@ -29,6 +34,7 @@ __all__ = [
     "Signal",
     "Startable",
     "complete",
+    "connect_any",
     "coroutine_function",
     "current",
     "for_caller",
@@ -36,6 +42,7 @@ __all__ = [
     "now",
     "opened",
     "run_blocking",
+    "wait_for_lookup",
     "wait_in_place",
 ]
 
@@ -76,8 +83,18 @@ def interrupts_client() -> bool:
 
 
 def run_blocking(function: Callable[[], T]) -> T:
-    """Call *function*, which waits for the disk or for DNS."""
+    """Call *function*, which waits for the disk."""
     return function()
+
+
+def wait_for_lookup(lookup: Lookup[Any], timeout_s: float) -> None:
+    """Wait until *lookup* is over, or for *timeout_s*."""
+    lookup.wait(timeout_s)
+
+
+def connect_any(addresses: list[Address], timeout_s: float) -> tuple[socket.socket, Address]:
+    """Return a connection to the first of *addresses* that answers, and that one; raises OSError."""
+    return dialing.connect_any(addresses, min(timeout_s, WAIT_S_MAX))
 
 
 def wait_in_place(signal: Signal, timeout_s: float) -> None:

@@ -84,11 +84,14 @@ class Channel:
         limits: Limits,
         timeout_s: float,
         proxies: Proxies = DIRECT,
+        plug: socket.socket | None = None,
     ) -> Channel:
-        """Connect, and wait for the server's SETTINGS; raises WireError and OSError."""
+        """Connect, unless a connected *plug* is given, and wait for the SETTINGS; raises WireError and OSError."""
         deadline_s = now() + timeout_s
-        plug = _connect(endpoint, min(timeout_s, WAIT_S_MAX), proxies)
+        plug = plug or _connect(endpoint, min(timeout_s, WAIT_S_MAX), proxies)
         try:
+            if endpoint.port is not None:
+                plug.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             plug.setblocking(False)
             channel = cls(endpoint, plug, Wire(endpoint, context, limits))
         except BaseException:
@@ -437,9 +440,7 @@ def _connect(endpoint: Endpoint, timeout_s: float, proxies: Proxies) -> socket.s
         plug: socket.socket = endpoint.dial()
         return plug
     if endpoint.port is not None:
-        plug = connect_through(proxies, endpoint.host, endpoint.port, timeout_s)
-        plug.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        return plug
+        return connect_through(proxies, endpoint.host, endpoint.port, timeout_s)
     plug = socket.socket(unix_family())
     try:
         plug.settimeout(timeout_s)

@@ -85,7 +85,7 @@ async def dial(
             host, port = parts.hostname or "", parts.port or 0
             proxy = proxies.for_host(host, port, secure=secure is not None)
             if proxy is None:
-                outgoing = await connect_async(host, port, bind)
+                outgoing = await connect_async(host, port, bind, timeout_s=timeout_s)
             elif secure is None:
                 outgoing = await connect_proxy(proxy, bind)
             else:

@@ -232,6 +232,7 @@ def test_a_start_loads_only_the_client() -> None:
         "actcd.net",
         "actcd.net.dialing",
         "actcd.net.http_proxy",
+        "actcd.net.lookups",
     }
     assert not [name for name in loaded if name.startswith(heavy) and name not in light]
 

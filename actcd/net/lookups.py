@@ -1,0 +1,180 @@
+"""Lookups in DNS that have a time limit, and fall back on their last answer while the name server is silent.
+
+The system's resolver has no timeout and cannot be cancelled.  So it runs on daemon threads: a shared pool could be
+full, and Python would wait for it at the exit.  This module takes no shared lock, because signal handlers call it, too.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import socket
+import threading
+import time
+from contextlib import suppress
+from copy import copy
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable, Hashable
+
+T = TypeVar("T")
+
+PATIENCE_S: Final = 0.5
+"""Seconds for the name server, after which the last answer is used."""
+REPEAT_S: Final = 1.0
+"""Seconds for which later lookups of a name share a thread.  The resolver would repeat a lost question only after 5."""
+THREADS_MAX: Final = 5
+"""Threads that may hang on one name.  A limit for all names would let dead ones block the others."""
+NAMES_MAX: Final = 1024
+"""Names whose last answers are kept."""
+SILENT: Final = "the name server does not answer"
+_NONEXISTENT: Final = frozenset(getattr(socket, name, socket.EAI_NONAME) for name in ("EAI_NONAME", "EAI_NODATA"))
+
+
+class Lookup(Generic[T]):
+    """One wait for the result of ``ask(name, *arguments)``.  A context manager."""
+
+    def __init__(self, ask: Callable[..., T], name: str, *arguments: Hashable, is_local: bool = False) -> None:
+        """Begin the lookup.  One that *is_local* needs no name server, and so no thread."""
+        self._name = name
+        self._outcome: tuple[T] | Exception | None = None
+        self._ended = threading.Lock()
+        self._ended.acquire()
+        self._on_end: Callable[[], object] = lambda: None
+        self._question = (_Question if is_local else _shared_question)(ask, name, *arguments)
+        self._question.add(self)
+        if is_local:
+            self._question.ask()
+        else:
+            self._question.ask_in_background()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self._question.waiting.discard(self)
+
+    @property
+    def is_over(self) -> bool:
+        """Whether the resolver has returned."""
+        return self._outcome is not None
+
+    @property
+    def failure(self) -> str:
+        """Why there is no new answer; empty if there is one."""
+        if isinstance(self._outcome, tuple):
+            return ""
+        return f"lookup {self._name}: {getattr(self._outcome, 'strerror', None) or self._outcome or SILENT}"
+
+    def wait_limit_s(self, timeout_s: float) -> float:
+        """Return the part of *timeout_s* that is worth waiting.  A last answer needs time for its connection."""
+        return timeout_s if self._question.last is None else min(PATIENCE_S, timeout_s / 2)
+
+    def wait(self, timeout_s: float) -> None:
+        """Wait until the lookup is over, or for *timeout_s*."""
+        if not self.is_over:
+            self._ended.acquire(timeout=max(timeout_s, 0.0))
+
+    async def wait_async(self, timeout_s: float) -> None:
+        """Like wait(), in an event loop."""
+        import asyncio  # the blocking client starts faster without it
+
+        if not self.is_over:
+            await asyncio.wait([self.future()], timeout=None if timeout_s == math.inf else timeout_s)
+
+    def future(self) -> asyncio.Future[None]:
+        """Return a future that is done when the lookup is over.  It replaces an earlier one."""
+        import asyncio
+
+        loop = asyncio.get_running_loop()
+        ended: asyncio.Future[None] = loop.create_future()
+
+        def complete() -> None:
+            if not ended.done():
+                ended.set_result(None)
+
+        def on_end() -> None:
+            with suppress(RuntimeError):  # the loop is closed
+                loop.call_soon_threadsafe(complete)
+
+        self._on_end = on_end
+        if self.is_over:  # checked afterwards, because the thread takes no lock
+            on_end()
+        return ended
+
+    def result(self) -> T:
+        """Return the new answer, or else the last one.  Raises the error of *ask*, or TimeoutError."""
+        outcome, last = self._outcome, self._question.last
+        if isinstance(outcome, tuple):
+            return outcome[0]
+        if last is not None and (outcome is None or _is_transient(outcome)):
+            return last[0]  # type: ignore[no-any-return]
+        if outcome is None:
+            raise TimeoutError(f"lookup {self._name}: {SILENT}")
+        raise type(outcome)(outcome.errno, self.failure) if isinstance(outcome, OSError) else copy(outcome)
+
+    def end(self, outcome: tuple[T] | Exception) -> None:
+        """Record the resolver's *outcome*, and end the wait."""
+        self._outcome = outcome
+        self._ended.release()
+        self._on_end()
+
+
+class _Question:
+    """The state that all lookups of one name share.  The first thread that returns ends all of them."""
+
+    def __init__(self, ask: Callable[..., object], *arguments: Hashable) -> None:
+        self._ask, self._arguments = ask, arguments
+        self.last: tuple[Any] | None = None
+        self._reset()
+
+    def _reset(self) -> None:
+        self._process_id = os.getpid()
+        self.waiting: set[Lookup[Any]] = set()
+        self._asked_s = -math.inf
+        self._permits = [None] * THREADS_MAX
+        """One for each further thread that may ask."""
+
+    def add(self, lookup: Lookup[Any]) -> None:
+        if self._process_id != os.getpid():  # the threads have stayed in the parent process
+            self._reset()
+        self.waiting.add(lookup)
+
+    def ask_in_background(self) -> None:
+        if self._permits and time.monotonic() >= self._asked_s + REPEAT_S:
+            try:
+                threading.Thread(target=self.ask, name="DNS lookup", daemon=True).start()
+            except RuntimeError:  # the program has too many threads, or is ending
+                if self.last is None or threading.main_thread().is_alive():
+                    self.ask()
+
+    def ask(self) -> None:
+        try:
+            self._permits.pop()
+        except IndexError:
+            return
+        self._asked_s = time.monotonic()
+        outcome: tuple[object] | Exception
+        try:
+            outcome = self.last = (self._ask(*self._arguments),)
+        except Exception as error:  # noqa: BLE001 - result() raises it
+            outcome = copy(error)  # without the traceback, which refers to this frame
+            if not _is_transient(error):  # the addresses may belong to another owner by now
+                self.last = None
+        self._permits.append(None)
+        self._asked_s = -math.inf
+        for lookup in self.waiting.copy():
+            with suppress(KeyError):  # another thread has ended it
+                self.waiting.remove(lookup)
+                lookup.end(outcome)
+
+
+_shared_question: Final = lru_cache(NAMES_MAX)(_Question)
+
+
+def _is_transient(error: Exception) -> bool:
+    """Whether *error* says nothing about the name itself."""
+    return isinstance(error, OSError) and error.errno not in _NONEXISTENT
