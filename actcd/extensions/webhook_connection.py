@@ -9,13 +9,14 @@ from base64 import b64encode
 from contextlib import suppress
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
+from functools import partial
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
-from typing import Final, NamedTuple, cast
+from typing import Final, NamedTuple
 from urllib.parse import SplitResult, unquote, urlsplit
 from urllib.request import getproxies
 
+from actcd.net.dialing import connect
 from actcd.net.http_proxy import proxies_in
-from actcd.net.keep_alive import keep_alive
 
 RESPONSE_BYTES_MAX: Final = 1 << 16
 """A longer response is not read, and ends the connection."""
@@ -39,6 +40,8 @@ class ReceiverConnection:
             if "https" in {target.scheme, hop.scheme}
             else HTTPConnection(address, timeout=timeout_s)
         )
+        self._turn = 0
+        """Selects the first address of the receiver's name.  It changes after a request without a response."""
         self._path = (target.path or "/") + (target.query and f"?{target.query}")
         self._headers = {"content-type": "application/json", "user-agent": "actcd"}
         if hop is not target and target.scheme == "https":
@@ -51,7 +54,11 @@ class ReceiverConnection:
         if self._line.sock is not None:
             with suppress(ConnectionError, ssl.SSLError):  # the receiver may have closed an idle connection
                 return self._exchange(body, headers)
-        return self._exchange(body, headers)
+        try:
+            return self._exchange(body, headers)
+        except OSError:
+            self._turn += 1
+            raise
 
     def close(self) -> None:
         self._line.close()
@@ -60,8 +67,8 @@ class ReceiverConnection:
         line, is_reusable = self._line, False
         try:
             if line.sock is None:
+                line._create_connection = partial(_connect, self._turn)  # type: ignore[attr-defined]  # noqa: SLF001
                 line.connect()
-                keep_alive(cast("socket.socket", line.sock))
             with suppress(ConnectionError, ssl.SSLEOFError):  # a receiver may respond with 413 before it has all
                 line.request("POST", self._path, body, self._headers | headers)
             with line.getresponse() as response:
@@ -78,6 +85,13 @@ class ReceiverConnection:
         finally:
             if not is_reusable:
                 line.close()
+
+
+def _connect(turn: int, address: tuple[str, int], timeout_s: float, _source: None) -> socket.socket:
+    """Replace socket.create_connection(), which waits for a silent name server, and begins at the same address."""
+    connected = connect(*address, timeout_s, turn=turn)
+    connected.settimeout(timeout_s)
+    return connected
 
 
 def _is_exempt(target: SplitResult) -> bool:

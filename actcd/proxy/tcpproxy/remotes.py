@@ -24,6 +24,8 @@ class Remote:
 
     srv: Srv
     is_active: bool = True
+    connections_count: int = 0
+    """Connections of clients so far.  They take turns among the addresses of a name."""
 
     @property
     def address(self) -> str:

@@ -83,8 +83,9 @@ class TcpProxy:
         tried: list[Remote] = []
         while (remote := self._remotes.pick(tried)) is not None:
             tried.append(remote)
+            remote.connections_count += 1
             try:
-                outgoing = await self._dial(remote)
+                outgoing = await self._dial(remote, turn=remote.connections_count - 1)
             except OSError as error:
                 self._deactivate(remote, error.strerror or str(error) or "no answer", min(FIRST_RETRY_S, self._retry_s))
                 continue
@@ -92,7 +93,7 @@ class TcpProxy:
             return outgoing
         return None
 
-    async def _dial(self, remote: Remote) -> socket.socket:
+    async def _dial(self, remote: Remote, turn: int = 0) -> socket.socket:
         """Return a connection.  Raises OSError."""
         attempts: list[socket.socket] = []
 
@@ -103,7 +104,8 @@ class TcpProxy:
 
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_S):
-                return await connect_async(remote.srv.target, remote.srv.port, prepare)
+                srv = remote.srv
+                return await connect_async(srv.target, srv.port, prepare, timeout_s=DIAL_TIMEOUT_S, turn=turn)
         finally:
             for outgoing in attempts:
                 del self._dialling[outgoing]

@@ -47,6 +47,7 @@ from actcd.proxy.grpcproxy.messages import (
 from actcd.proxy.grpcproxy.metadata import TOKENS
 from actcd.proxy.grpcproxy.methods import MEMBER_LIST, RANGE, REPEATABLE, RESUMABLE, WATCH
 from actcd.proxy.grpcproxy.upstream.link import DEADLINE_EXCEEDED, LEFT, Link, outcome_of
+from actcd.proxy.grpcproxy.upstream.names import members_behind, split_address
 from actcd.proxy.grpcproxy.upstream.picker import RoundRobinPicker
 from actcd.proxy.grpcproxy.upstream.waiting import WaitingCalls
 
@@ -76,6 +77,9 @@ endpoint or because the certificates have changed."""
 
 TLS_LOOK_S: Final = 1.0
 """Interval of the checks for new certificates."""
+
+NAMES_LOOK_S: Final = 5.0
+"""Interval of the lookups for further members behind the endpoints' names."""
 
 CHECK_S: Final = 0.5
 CHECK_TIMEOUT_S: Final = 1.5
@@ -132,7 +136,9 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
         self._settings = settings
         self._connect = connect
         self._logger = logger
+        self._listed = settings.endpoints
         self._rotation = RoundRobinPicker(settings.endpoints)
+        """The listed endpoints, and the members behind their names."""
         self._members: dict[str, EndpointState] = {}
         self._calls: dict[Key, asyncio.Task[None]] = {}
         self._streams: dict[Key, Streaming] = {}
@@ -147,6 +153,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
         self._loop = asyncio.get_running_loop()
         self._changed = asyncio.Condition()
         self._follow_endpoints()
+        self._run(self._follow_names())
 
     @override
     def handle(self, message: UpstreamMessage) -> None:
@@ -155,7 +162,8 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 key = (message.token, id(message.reply_to))
                 self._calls[key] = self._run(self._call(key, message))
             case ListEndpoints():
-                message.reply_to.tell(Reply(message.token, self._rotation.by_health()))
+                listed = tuple(each for each in self._rotation.by_health() if each in self._listed)
+                message.reply_to.tell(Reply(message.token, listed))
             case CancelCall():
                 call = self._calls.pop((message.token, id(message.reply_to)), None)
                 if call is not None:
@@ -193,6 +201,16 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
             member = self._members.pop(endpoint)
             if member.task is not None:
                 member.task.cancel()
+
+    async def _follow_names(self) -> None:
+        """Keep an endpoint for each member behind a name, until it is neither in DNS nor connected."""
+        while True:
+            found = [each for name in self._listed for each in await members_behind(name, self._settings.proxies)]
+            connected = filter(self._rotation.is_ready, self._rotation.endpoints)
+            further = [each for each in (*connected, *found) if split_address(each)[0] in self._listed]
+            self._rotation.replace((*self._listed, *further))
+            self._follow_endpoints()
+            await asyncio.sleep(NAMES_LOOK_S)
 
     def _follow_tls(self, now_s: float) -> None:
         """Replace all connections when the certificates have changed."""
@@ -316,8 +334,9 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 url for member in answer.members if member.name and not member.isLearner for url in member.clientURLs
             ]
         endpoints = tuple(sorted(address_of(url) for url in urls))
-        if endpoints and set(endpoints) != set(self._rotation.endpoints):
+        if endpoints and set(endpoints) != set(self._listed):
             self._logger.info("the members' addresses have changed", endpoints=endpoints)
+            self._listed = endpoints
             self._rotation.replace(endpoints)
             self._follow_endpoints()
 

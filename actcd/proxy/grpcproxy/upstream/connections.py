@@ -5,6 +5,7 @@ It accepts the certificates that etcd's clients accept, and passes on messages a
 
 from __future__ import annotations
 
+import asyncio
 from base64 import b64encode
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
@@ -13,6 +14,8 @@ from actcd.client.drivers.aio import Channel
 from actcd.client.endpoints import Endpoint, read_endpoint
 from actcd.client.headers import request_block
 from actcd.client.http2 import LIMITS, Limits
+from actcd.net.dialing import connect_async
+from actcd.proxy.grpcproxy.upstream.names import split_address
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -37,8 +40,12 @@ def connector(settings: Upstream) -> Connect:
 
     async def connect(endpoint: str) -> Channel:
         context = None if settings.tls is None else settings.tls.value().context
-        address = endpoint_of(endpoint, tls=context is not None)
-        return await Channel.connect(address, context, limits, CONNECT_TIMEOUT_S, settings.proxies)
+        listed, address = split_address(endpoint)
+        member, plug = endpoint_of(listed, tls=context is not None), None
+        if address and member.port is not None:
+            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+                plug = await connect_async(address, member.port)
+        return await Channel.connect(member, context, limits, CONNECT_TIMEOUT_S, settings.proxies, plug)
 
     return connect
 

@@ -37,6 +37,9 @@ class RoundRobinPicker:
             self._healthy.discard(endpoint)
             self._healthy_s.pop(endpoint, None)
 
+    def is_ready(self, endpoint: str) -> bool:
+        return endpoint in self._ready
+
     def passed(self, endpoint: str, now_s: float) -> None:
         """Record that *endpoint* has passed a health check."""
         if endpoint in self._ready:
