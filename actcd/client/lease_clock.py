@@ -16,6 +16,9 @@ RENEWALS: Final = 3
 """Renewals per time to live, so that two may fail."""
 RETRY_S_MAX: Final = 0.5
 """Seconds after a failed renewal until the next attempt, as in Go's client."""
+EARLY_SHARE: Final = 0.1
+EARLY_S_MAX: Final = 1.0
+"""A renewal joins a call that is up to this share of its interval too early, but at most by this many seconds."""
 
 
 def next_renewal_s(ttl_s: float, sent_s: float) -> float:
@@ -66,6 +69,11 @@ class Renewal:
         self.ttl_s = ttl_s
         self.clock = clock
         self.on_lost = on_lost
+        self._early_s = min(EARLY_SHARE * ttl_s / RENEWALS, EARLY_S_MAX)
+
+    def is_nearly_due(self, now_s: float) -> bool:
+        """Whether a call that renews other leases should renew this one, too."""
+        return self.clock.due_s - self._early_s <= now_s
 
 
 class Unanswered:
@@ -79,25 +87,28 @@ class Unanswered:
         return bool(self._sent)
 
     def add_due(self, leases: Iterable[Renewal], now_s: float) -> list[Renewal]:
-        """Return the *leases* to renew now.  Late responses do not delay the next regular renewal."""
+        """Return the *leases* to renew now, the most urgent first.  Late responses delay no regular renewal."""
         due = [
             lease
             for lease in leases
-            if lease.clock.due_s <= now_s
+            if lease.is_nearly_due(now_s)
             and all(next_renewal_s(lease.ttl_s, sent_s) <= now_s for _, sent_s in self._sent.get(lease.id, ()))
         ]
+        due.sort(key=lambda lease: lease.clock.due_s)
         for lease in due:
             self._sent.setdefault(lease.id, deque()).append((lease, now_s))
         return due
 
-    def answer(self, lease_id: int, ttl_s: float, now_s: float) -> None:
-        """Process a response.  It counts however late it is, unless its lease is lost already: a loss is final."""
-        if requests := self._sent.get(lease_id):
-            lease, sent_s = requests.popleft()
-            if not requests:
-                del self._sent[lease_id]
-            if not lease.clock.is_over(now_s):
-                lease.clock.renewed(ttl_s, sent_s)
+    def answer(self, lease_id: int, ttl_s: float, now_s: float) -> Renewal | None:
+        """Process a response, and return its lease.  It counts however late it is, but a loss is final."""
+        if not (requests := self._sent.get(lease_id)):
+            return None
+        lease, sent_s = requests.popleft()
+        if not requests:
+            del self._sent[lease_id]
+        if not lease.clock.is_over(now_s):
+            lease.clock.renewed(ttl_s, sent_s)
+        return lease
 
     def left_s(self, now_s: float) -> float:
         """Return the seconds until the first of the waiting leases is lost; 0 if all are."""

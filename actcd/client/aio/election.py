@@ -13,7 +13,7 @@ from actcd.client.aio.response_watch import AsyncResponseWatch
 from actcd.client.aio.retries import Retries
 from actcd.client.aio.tenure import AsyncTenure
 from actcd.client.cursor import Watched
-from actcd.client.drivers.aio import Job, coroutine_function, current, for_caller, now
+from actcd.client.drivers.aio import Job, coroutine_function, current, for_caller
 from actcd.client.errors import (
     Closed,
     Compacted,
@@ -72,7 +72,7 @@ class AsyncElection(AsyncTenure):
             if await self._stays(place, encoded, timeout):
                 self._clear_failure()
                 return True
-            place.lease.clock.end(now())  # the renewer reports the loss
+            place.lease._lose()  # noqa: SLF001 - not for programs
             self._forget(place)
         return await self._begin(encoded, timeout) is not None
 
@@ -199,7 +199,7 @@ class AsyncElection(AsyncTenure):
     async def _guard(self, place: Place, job: Job[T]) -> None:
         """Stop *job* when its key is deleted.  This may wait for a member, so the lease's clock stops it, too."""
         await wait_for_loss(self._connections, place.lease, self._queue.key(place.lease.id))
-        place.lease.clock.end(now())
+        place.lease._lose()  # noqa: SLF001 - not for programs
         job.stop()
 
     async def _depose(self, job: Job[T]) -> None:

@@ -126,6 +126,12 @@ class AsyncLease(Startable):
             self._process_id = 0
             self._connections.renewer.remove(self._renewal)
 
+    def _lose(self) -> None:
+        """Count the lease as lost from now on, and report it.  close() still revokes it."""
+        self.clock.end(now())
+        if self._renewal is not None:
+            self._connections.renewer.remove(self._renewal)
+
 
 async def next_or_check(watch: AsyncWatch[Event], timeout_s: float) -> Event | None:
     """Return the next event, or None after CHECK_S.  A watch that reconnects over a slow link gets more time."""

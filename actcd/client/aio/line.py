@@ -42,6 +42,16 @@ class Exchange(NamedTuple):
         """Send a further message."""
         await self.channel.send(self.call, request.SerializeToString())
 
+    def send_all(self, requests: Iterable[Message]) -> None:
+        """Send further messages with one write."""
+        messages = [request.SerializeToString() for request in requests]
+
+        def send() -> None:
+            for message in messages:
+                self.channel.http2.send(self.call, message)
+
+        self.channel.apply(send)
+
     async def receive(self, deadline_s: float | None = None) -> bytes | None:
         """Return the next answer, or None when the call is over; raises TimeoutError."""
         return await self.channel.receive(self.call, deadline_s)

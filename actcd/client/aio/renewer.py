@@ -8,13 +8,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 from actcd.client.aio.callbacks import notify
 from actcd.client.aio.caller import Caller
+from actcd.client.aio.renewals import Renewals
 from actcd.client.aio.retries import Retries
 from actcd.client.drivers.aio import Background, Cancelled, Job, Lock, Signal, interrupts_client, now
-from actcd.client.errors import Closed, EtcdError, LeaseNotFound, is_transient
+from actcd.client.errors import Closed, EtcdError, LeaseNotFound, error_of, is_transient
 from actcd.client.forks import note_fork
 from actcd.client.lease_clock import Unanswered
 from actcd.client.log import logger, report
 from actcd.client.methods import KEEP_ALIVE, REVOKE
+from actcd.client.outcome import WireError
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -26,6 +28,8 @@ if TYPE_CHECKING:
 
 REVOKE_TIMEOUT_S: Final = 3.0
 """Seconds that the program waits for a revocation.  After that, it is retried in the background."""
+REVOCATIONS_MAX: Final = 100
+"""Revocations that close() has in flight, so that they share the members' syncs.  Proxies allow as many calls."""
 STOP_TIMEOUT_S: Final = 3.0
 """Seconds that close() waits for the jobs of elections to stop, before it revokes their leases."""
 ATTEMPT_SHARE: Final = 1 / 3
@@ -58,7 +62,7 @@ class Renewer:
 
     def after_fork(self) -> None:
         """Start without leases: they belong to the parent process."""
-        self._leases: set[Renewal] = set()
+        self._leases = Renewals()
         self._revoking: set[Renewal] = set()
         """Ended leases whose revocation has no result yet."""
         self._jobs: set[Job[Any]] = set()
@@ -85,7 +89,7 @@ class Renewer:
         await self._start()
 
     async def _resume(self) -> None:
-        if self._leases and not self.is_closed:
+        if self._leases.all and not self.is_closed:
             await self._start()
 
     async def _start(self) -> None:
@@ -102,7 +106,7 @@ class Renewer:
         """Stop renewing *lease*, which then counts as lost.  Report it only if it was lost before."""
         was_lost = lease.clock.is_over(now())
         try:
-            self._leases.remove(lease)
+            self._leases.all.remove(lease)
         except KeyError:  # only the first caller reports it
             return
         finally:
@@ -156,7 +160,7 @@ class Renewer:
             self._workers.start(revoke, "etcd ended lease")
 
     async def close(self) -> None:
-        """Revoke all leases; those that cannot be revoked in time expire.
+        """Revoke all leases; the rest expires if none could be revoked for REVOKE_TIMEOUT_S.
 
         A call repeats the unfinished steps of an overlapping one.  It cannot wait for that one, which it may have
         interrupted as a signal handler.
@@ -166,18 +170,40 @@ class Renewer:
             self._changed.set()
             await self._stop_jobs()
             self._end_leases()
-            deadline_s = now() + REVOKE_TIMEOUT_S
-            for lease in self._revoking.copy():
+            left, deadline_s = list(self._revoking.copy()), now() + REVOKE_TIMEOUT_S
+            while left:
+                lease = left.pop()
                 if lease in self._revoking and now() < deadline_s:
                     with suppress(EtcdError):
-                        await self.revoke(lease)
+                        await self.revoke(lease)  # also finds a member, and logs in
+                    if await self._revoke_together(left[-REVOCATIONS_MAX:], deadline_s):
+                        deadline_s = now() + REVOKE_TIMEOUT_S
                 self._revoking.discard(lease)
         finally:
             await self._close_callers()
 
+    async def _revoke_together(self, leases: list[Renewal], deadline_s: float) -> bool:
+        """Make one attempt for each of *leases* on the present connection; return whether any has ended."""
+        if (line := self._calls.line) is None:
+            return False
+        exchanges: dict[Renewal, Exchange] = {}
+        has_any_ended = False
+        try:
+            for lease in self._revoking.intersection(leases):
+                request = rpc.LeaseRevokeRequest(ID=lease.id).SerializeToString()
+                exchanges[lease] = await line.open(REVOKE, request, last=True)
+            for lease, exchange in exchanges.items():
+                if await exchange.receive(deadline_s) is not None or _is_not_found(exchange):
+                    self._revoking.discard(lease)
+                    has_any_ended = True
+        except (WireError, TimeoutError):
+            for exchange in exchanges.values():
+                await exchange.cancel()
+        return has_any_ended
+
     def _end_leases(self) -> None:
         """Count all leases as lost, so that their holders can see it before the first one is revoked."""
-        self._revoking.update(self._leases.copy())
+        self._revoking.update(self._leases.all.copy())
         for lease in self._revoking.copy():
             self.remove(lease)
 
@@ -195,16 +221,13 @@ class Renewer:
     async def _report(self) -> None:
         while not self.is_closed:
             seen_count, now_s = self._changed.count, now()
-            leases = self._leases.copy()
-            for lease in leases:
-                if lease.clock.is_over(now_s):
-                    self.remove(lease)
-            next_s = min((lease.clock.ends_s for lease in leases if not lease.clock.is_over(now_s)), default=None)
-            if next_s is not None:
-                await self._changed.wait(seen_count, next_s - now_s)
+            for lease in self._leases.expired(now_s):
+                self.remove(lease)
+            if self._leases.all:
+                await self._changed.wait(seen_count, self._leases.next_end_s - now_s)
             elif not await self._changed.wait(seen_count, IDLE_S):
                 async with self._choosing:
-                    if not self._leases:  # add() takes the lock after it has added its lease
+                    if not self._leases.all:  # add() takes the lock after it has added its lease
                         self._reporting = None
                         await self._close_callers()
                         return
@@ -247,24 +270,21 @@ class Renewer:
 
     # -- renewals on one connection ------------------------------------------------------------------------------------
 
-    def _alive(self) -> list[Renewal]:
-        now_s = now()
-        return [lease for lease in self._leases.copy() if not lease.clock.is_over(now_s)]
-
     async def _renew_all(self, caller: Caller) -> None:
         while True:
-            seen_count, leases = self._changed.count, self._alive()
+            seen_count, now_s = self._changed.count, now()
             if self.is_closed or caller.closing.count:
                 return
             if self._must_check:
                 self._must_check = False
-                for lease in leases:
-                    lease.clock.due_s = now()
-            if not leases:
+                self._leases.make_due(now_s)
+            next_s = self._leases.next_due_s(now_s)
+            if not self._leases.all or next_s == math.inf:
                 await self._keep_only(caller)
                 await self._changed.wait(seen_count, None)
-            elif (next_s := min(lease.clock.due_s for lease in leases)) <= now():
-                await self._renew(caller, min(lease.clock.ends_s for lease in leases))
+            elif next_s <= now_s:
+                ends = (lease.clock.ends_s for lease in self._leases.alive(now_s))
+                await self._renew(caller, min(ends, default=now_s))
             else:
                 if caller.line is None:  # the renewal may have too little time to connect
                     with suppress(Exception):  # it meets the same error, and reports it
@@ -297,9 +317,10 @@ class Renewer:
                 report(str(error), is_failure=True)
         except Exception:  # noqa: BLE001 - from the program's hook
             logger().exception("a renewal has failed")
-        for lease in self._alive():
-            if lease.clock.due_s <= now():
-                lease.clock.failed(now())
+        now_s = now()
+        for lease in self._leases.alive(now_s):
+            if lease.is_nearly_due(now_s):
+                lease.clock.failed(now_s)
 
     async def _exchange(self, caller: Caller, line: Line, exchange: Exchange) -> bool:
         """Send renewals as they become due; return True when all are answered, and False if the call is of no use."""
@@ -307,8 +328,8 @@ class Renewer:
         while True:
             if (now_s := now()) >= tick_s:
                 tick_s = now_s + TICK_S
-                for lease in unanswered.add_due(self._alive(), now_s):
-                    await exchange.send(rpc.LeaseKeepAliveRequest(ID=lease.id))
+                due = unanswered.add_due(self._leases.alive(now_s), now_s)
+                exchange.send_all(rpc.LeaseKeepAliveRequest(ID=lease.id) for lease in due)
             if not unanswered:
                 return True
             try:
@@ -324,9 +345,13 @@ class Renewer:
                 return False
             response = rpc.LeaseKeepAliveResponse.FromString(answer)
             line.has_answered, silent_since_s = True, now()
-            unanswered.answer(response.ID, response.TTL, silent_since_s)
-            if response.TTL <= 0:
-                self._changed.set()
-            else:
+            lease = unanswered.answer(response.ID, response.TTL, silent_since_s)
+            if response.TTL > 0:
                 self.on_renewed(response)
+            elif lease is not None:
+                self.remove(lease)
             await self._keep_only(caller)
+
+
+def _is_not_found(exchange: Exchange) -> bool:
+    return isinstance(error_of(exchange.outcome, "", repeatable=True), LeaseNotFound)

@@ -14,7 +14,7 @@ from actcd.client.blocking.response_watch import ResponseWatch
 from actcd.client.blocking.retries import Retries
 from actcd.client.blocking.tenure import Tenure
 from actcd.client.cursor import Watched
-from actcd.client.drivers.blocking import Job, coroutine_function, current, for_caller, now
+from actcd.client.drivers.blocking import Job, coroutine_function, current, for_caller
 from actcd.client.errors import (
     Closed,
     Compacted,
@@ -73,7 +73,7 @@ class Election(Tenure):
             if self._stays(place, encoded, timeout):
                 self._clear_failure()
                 return True
-            place.lease.clock.end(now())  # the renewer reports the loss
+            place.lease._lose()  # noqa: SLF001 - not for programs
             self._forget(place)
         return self._begin(encoded, timeout) is not None
 
@@ -198,7 +198,7 @@ class Election(Tenure):
     def _guard(self, place: Place, job: Job[T]) -> None:
         """Stop *job* when its key is deleted.  This may wait for a member, so the lease's clock stops it, too."""
         wait_for_loss(self._connections, place.lease, self._queue.key(place.lease.id))
-        place.lease.clock.end(now())
+        place.lease._lose()  # noqa: SLF001 - not for programs
         job.stop()
 
     def _depose(self, job: Job[T]) -> None:

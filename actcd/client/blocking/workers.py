@@ -16,12 +16,16 @@ class Workers:
 
     def __init__(self) -> None:
         self._started: set[Background] = set()
+        self._tidy_count = 0
+        """The number of workers at which the ended ones are dropped.  Thousands start at once when leases are lost."""
         self._lasting: dict[Background, Callable[[], object]] = {}
         """The workers that have to outlast their event loop, each with the function that starts it again."""
 
     def start(self, function: Callable[[], None], name: str) -> Background:
         """Run *function* in the background."""
-        self._started -= {each for each in self._started.copy() if not each.is_running}
+        if len(self._started) >= self._tidy_count:
+            self._started -= {each for each in self._started.copy() if not each.is_running}
+            self._tidy_count = 2 * len(self._started)
         worker = Background(function, name)
         self._started.add(worker)
         return worker
