@@ -7,8 +7,12 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
+    from typing import TypeAlias
 
     from actcd.net.dialing import Address
+
+    Given: TypeAlias = str | Iterable[str] | tuple[str, int]
+    """Endpoints as an argument: a list, a text with commas, or one pair of a host and a port."""
 
 PORT: Final = 2379
 DEFAULT: Final = f"127.0.0.1:{PORT}"
@@ -53,7 +57,7 @@ class Endpoint(NamedTuple):
 
 
 def read_endpoints(
-    given: str | Iterable[str] | None, environment: Mapping[str, str], *, tls: bool = False, server_name: str = ""
+    given: Given | None, environment: Mapping[str, str], *, tls: bool = False, server_name: str = ""
 ) -> list[Endpoint]:
     """Return the endpoints in *given*, else those that *environment* names, else the default; raises ValueError.
 
@@ -61,7 +65,11 @@ def read_endpoints(
     """
     if given is None:
         given = next((environment[name] for name in VARIABLES if environment.get(name, "").strip()), DEFAULT)
-    entries: list[object] = [given] if isinstance(given, str) else list(given)
+    entries: list[Any] = [given] if isinstance(given, str | int) else list(given)
+    if _is_pair(entries, may_lack_port=isinstance(given, tuple)):
+        entries = [_joined(*entries)]
+    if None in entries:
+        raise ValueError("an endpoint is None; is a variable not set?")
     if any(isinstance(each, list | tuple) and not isinstance(each, Endpoint) for each in entries):
         raise ValueError(f"each endpoint is a text such as HOST:PORT, not a list or a tuple: {entries!r}")
     texts = [text for each in entries for text in str(each).split(",")]
@@ -69,6 +77,25 @@ def read_endpoints(
     if not found:
         raise ValueError("there is no endpoint to connect to")
     return list(dict.fromkeys(found))
+
+
+def _is_pair(entries: list[Any], *, may_lack_port: bool) -> bool:
+    """Whether *entries* are a host and its port, which may come from a variable that is empty."""
+    match entries:
+        case [str(host), ""]:
+            return may_lack_port and ":" not in host
+        case [str(), port]:
+            return str(port).strip().isdigit()
+    return False
+
+
+def _joined(host: str, port: object) -> str:
+    """Return a pair as one endpoint; raises ValueError."""
+    scheme, separator, name = host.strip().rpartition("://")
+    if "," in name or "/" in name or name.count(":") == 1 or "]:" in name:
+        raise ValueError(f"the endpoint {port!r} is only a port, and follows no plain host: write HOST:PORT")
+    name = f"[{name.strip('[]')}]" if ":" in name else name
+    return f"{scheme}{separator}{name}:{str(port).strip()}"
 
 
 def read_endpoint(text: str, *, tls: bool = False, server_name: str = "") -> Endpoint:
@@ -86,11 +113,13 @@ def read_endpoint(text: str, *, tls: bool = False, server_name: str = "") -> End
     address = address.partition("/")[0]
     host, colon, port = address.rpartition(":")
     if not colon or port.endswith("]") or (":" in host and not host.startswith("[")):
-        host, port = address, ""  # no port: a name, or an address of IPv6
+        host, port = address, str(PORT)  # no port: a name, or an address of IPv6
+    if address.isdigit():
+        raise ValueError(f"the endpoint {text!r} is only a port: write HOST:PORT")
     host = host.removeprefix("[").removesuffix("]")
-    if not host or (port and not (port.isascii() and port.isdigit() and 0 < int(port) < 65_536)):
+    if not host or not (port.isascii() and port.isdigit() and 0 < int(port) < 65_536):
         raise ValueError(f"the endpoint {text!r} is no HOST:PORT")
-    return Endpoint(host, int(port or PORT), wants_tls, server_name)
+    return Endpoint(host, int(port), wants_tls, server_name)
 
 
 class Candidates:

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
+from actcd.client.log import warn_once
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
@@ -20,6 +22,7 @@ Value: TypeAlias = str | bytes | int
 """A value as an argument.  A number is stored as its digits."""
 
 _make: Final = tuple.__new__
+_EMPTY_END: Final = r"leave it out for one key, or pass end='\0' for all later keys"
 
 
 class Item(NamedTuple):
@@ -169,7 +172,18 @@ def interval(key: Text | None, prefix: Text | None, end: Text | None = None) -> 
     start = encode(key)
     if not start:
         raise ValueError("a key has at least one byte; prefix='' names all keys")
-    return start, b"" if end is None else encode(end) or b"\0"
+    if end is None:
+        return start, b""
+    if not encode(end):
+        warn_once(f"an empty end means all later keys here, unlike in etcd's API: {_EMPTY_END}")
+    return start, encode(end) or b"\0"
+
+
+def strict_interval(key: Text | None, prefix: Text | None, end: Text | None) -> tuple[bytes, bytes]:
+    """Like interval(), for deletions and permissions, in which an empty *end* would do harm; raises ValueError."""
+    if end is not None and not encode(end):
+        raise ValueError(f"end is empty: {_EMPTY_END}")
+    return interval(key, prefix, end)
 
 
 def prefix_end(prefix: bytes) -> bytes:

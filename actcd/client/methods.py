@@ -80,6 +80,8 @@ the cancellation.  etcd limits the rate of PINGs, and a read would need permissi
 
 def find_method(name: str, response: type[Message] | None, repeatable: bool | None) -> Method:
     """Return one of etcd's methods by its name or path, or any other by its path and *response*; raises ValueError."""
+    if repeatable and repeatable != 1:  # even "false" would let a write be sent twice
+        raise TypeError(f"repeatable is True, False or None, not {repeatable!r}")
     name = name.strip()
     path = f"/{name.removeprefix('/')}"
     method = METHODS.get(name.rpartition("/")[2])

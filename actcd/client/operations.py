@@ -5,11 +5,11 @@ client.txn(when=[Key("/a").version == 0], then=[Put("/a", "1")], otherwise=[Get(
 
 from __future__ import annotations
 
-from operator import index
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, SupportsIndex, TypeAlias, TypeVar
 
+from actcd.client.arguments import id_of
 from actcd.client.conditions import Condition, Key, compare_of
-from actcd.client.items import Item, Text, Value, encode, interval, item_of
+from actcd.client.items import Item, Text, Value, encode, interval, item_of, strict_interval
 from actcd.client.log import warn_of_slash
 from actcd.proto import rpc_pb2 as rpc
 
@@ -39,7 +39,7 @@ class Put(NamedTuple):
 
     key: Text
     value: Value | None = _Omitted()
-    lease: SupportsIndex = 0
+    lease: SupportsIndex | None = 0
     previous: bool = False
     keep_lease: bool = False
     keep_value: bool = False
@@ -50,12 +50,12 @@ class Put(NamedTuple):
 
 
 def put_request(
-    key: Text, value: Value | None, lease: SupportsIndex, previous: bool, keep_lease: bool, keep_value: bool
+    key: Text, value: Value | None, lease: SupportsIndex | None, previous: bool, keep_lease: bool, keep_value: bool
 ) -> rpc.PutRequest:
     """Return the request of a put; raises TypeError and ValueError."""
     if (value is None or (keep_lease and isinstance(value, _Omitted))) and not keep_value:
         raise TypeError("a put needs a value, or keep_value=True")
-    request = rpc.PutRequest(key=encode(key), value=b"" if value is None else encode(value), lease=index(lease))
+    request = rpc.PutRequest(key=encode(key), value=b"" if value is None else encode(value), lease=id_of(lease))
     if previous or keep_lease or keep_value:
         if (keep_lease and request.lease) or (keep_value and request.value):
             raise ValueError("a put with keep_lease has no lease or ttl, and one with keep_value has no value")
@@ -116,8 +116,8 @@ class Delete(NamedTuple):
     previous: bool = False
 
     def request(self) -> rpc.DeleteRangeRequest:
-        """Return the request."""
-        start, stop = interval(self.key, self.prefix, self.end)
+        """Return the request; raises ValueError."""
+        start, stop = strict_interval(self.key, self.prefix, self.end)
         return rpc.DeleteRangeRequest(key=start, range_end=stop, prev_kv=self.previous)
 
     def encoded(self) -> rpc.RequestOp:

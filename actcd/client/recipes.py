@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from actcd.client.items import encode, prefix_end
+from actcd.client.log import warn_once
 from actcd.proto import rpc_pb2 as rpc
 
 
@@ -57,21 +58,28 @@ class Queueing(NamedTuple):
         )
 
 
+def prefix_of(name: str | bytes) -> bytes:
+    """Return the prefix of the keys of a lock, an election or a double barrier."""
+    if not encode(name):
+        warn_once("a lock, election or double barrier has an empty name, so its keys are directly below '/'")
+    return encode(name) + b"/"
+
+
 def lock_queue(name: str | bytes) -> Queueing:
     """Return the queue of a lock or an election."""
-    prefix = encode(name) + b"/"
+    prefix = prefix_of(name)
     return Queueing(prefix, prefix)
 
 
 def read_queue(name: str | bytes) -> Queueing:
     """Return the queue of the readers of a read-write lock: they wait for older writers."""
-    prefix = encode(name) + b"/"
+    prefix = prefix_of(name)
     return Queueing(prefix + b"read/", prefix + b"write")
 
 
 def write_queue(name: str | bytes) -> Queueing:
     """Return the queue of the writers of a read-write lock: they wait for all older keys."""
-    prefix = encode(name) + b"/"
+    prefix = prefix_of(name)
     return Queueing(prefix + b"write/", prefix)
 
 

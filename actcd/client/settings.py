@@ -9,6 +9,7 @@ from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from actcd.client import fixture_guard
+from actcd.client.arguments import is_on
 from actcd.client.durations import seconds_of
 from actcd.client.endpoints import Endpoint, read_endpoints
 from actcd.client.headers import checked_fields
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     from actcd.client.durations import Duration
+    from actcd.client.endpoints import Given
 
 TIMEOUT_S: Final = 10.0
 CONNECT_TIMEOUT_S: Final = 3.0
@@ -99,7 +101,7 @@ class Settings(NamedTuple):
 
 
 def read_settings(
-    endpoints: str | Iterable[str] | None,
+    endpoints: Given | None,
     user: str | None,
     password: Secret | None,
     timeout_s: Duration | None,
@@ -109,7 +111,7 @@ def read_settings(
     key: Pem | None,
     server_name: str,
     *,
-    verify: bool,
+    verify: bool | None,
     token: Secret = "",
     headers: Mapping[str, str] | None = None,
     trace: Trace | None = None,
@@ -152,7 +154,7 @@ def read_settings(
         ca=ca,
         cert=cert,
         key=key,
-        verify=verify,
+        verify=is_on(verify),
         server_name=server_name,
         wants_tls=wants_tls,
         limits=limits,

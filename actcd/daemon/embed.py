@@ -144,8 +144,10 @@ class Node(ManagedServer):
 
         *settings* are those of a configuration file, and *extensions* the entries below that key.  They can also
         contain paths, dataclasses, and a class as `actor`.  Clients reach it at *port*; 0 selects a free one, which
-        stays the same after restarts.  Raises OSError if the port is in use.
+        stays the same after restarts.  Raises OSError if the port is in use, and ValueError for an empty *data_dir*.
         """
+        if data_dir == "" or not (settings or {}).get("data-dir", True):  # both would use the current directory
+            raise ValueError("the data directory has no name: name one, or leave it out for a temporary node")
         raise_limit_to(OPEN_FILES_MIN)
         if port:
             check_port(port)

@@ -195,7 +195,9 @@ def _make_node(request: pytest.FixtureRequest) -> Callable[..., Node]:
     """Return the class or function that creates the nodes that the command line selects."""
     if not IS_SUPPORTED:
         raise pytest.UsageError("the etcd fixtures need a newer pytest: pip install 'pytest>=8'")
-    if binary := request.config.getoption("--etcd-binary"):
+    if (binary := request.config.getoption("--etcd-binary")) == "":
+        raise pytest.UsageError("--etcd-binary is empty: name a program, or leave the option out to test with actcd")
+    if binary:
         program = [str(request.config.invocation_params.dir / binary) if os.sep in str(binary) else str(binary)]
     elif request.config.getoption("--etcd-process"):
         program = [sys.executable, "-m", "actcd"]

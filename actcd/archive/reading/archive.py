@@ -85,16 +85,23 @@ class Archive:
     _lists_all = True
 
     def __init__(
-        self, url: str | Objects, *, timeline: int = 0, options: Mapping[str, str] | None = None, identity: str = ""
+        self,
+        url: str | os.PathLike[str] | Objects,
+        *,
+        timeline: int = 0,
+        options: Mapping[str, str] | None = None,
+        identity: str | os.PathLike[str] = "",
     ) -> None:
         """List the objects at *url*: a folder, `s3://bucket/prefix`, `gs://` or `az://`.
 
         *options* are those of the library obstore, such as `endpoint` and `region`. Others come from the environment.
         *identity* is the file with the secret key of an encrypted archive; by default $ACTCD_ARCHIVE_IDENTITY.
         """
-        self.objects = url if isinstance(url, Objects) else open_objects(url, options=options, on_wait=warn_once)
+        if not isinstance(url, Objects):
+            url = open_objects(os.fspath(url), options=options, on_wait=warn_once)
+        self.objects = url
         if path := identity or os.environ.get(IDENTITY_VARIABLE):
-            self.objects.identities = Identities(path)
+            self.objects.identities = Identities(os.fspath(path))
         self.listing = Listing(self.objects, timeline, is_whole=self._lists_all)
 
     @property

@@ -10,7 +10,7 @@ from actcd.client.aio.membership import listed, only_at
 from actcd.client.aio.stream import AsyncStream
 from actcd.client.drivers.aio import complete, run_blocking
 from actcd.client.errors import EtcdError, InvalidRequest, Unavailable
-from actcd.client.items import decode, interval
+from actcd.client.items import decode, strict_interval
 from actcd.client.log import warn_of_slash
 from actcd.client.members import Alarm, Member, Permission, Snapshot, member_of
 from actcd.client.methods import METHODS
@@ -165,6 +165,8 @@ class AsyncAdmin:
 
     async def add_user(self, name: str, password: str | None) -> None:
         """Create a user.  With the *password* None, it can log in only by a certificate."""
+        if password is not None and not password:
+            raise ValueError("the password is empty, so anyone could log in; None allows only certificates")
         options = auth_pb2.UserAddOptions(no_password=password is None)
         await self._call("UserAdd", rpc.AuthUserAddRequest(name=name, password=password, options=options), name)
 
@@ -219,7 +221,7 @@ class AsyncAdmin:
         kind = access.strip().upper()
         if kind not in {"READ", "WRITE", "READWRITE"}:
             raise ValueError(f"access must be 'read', 'write' or 'readwrite', not {access!r}")
-        start, stop = interval(key, prefix, end)
+        start, stop = strict_interval(key, prefix, end)
         warn_of_slash("grant_permission", start, stop)
         permission = auth_pb2.Permission(permType=kind, key=start, range_end=stop)
         await self._call("RoleGrantPermission", rpc.AuthRoleGrantPermissionRequest(name=role, perm=permission), role)
@@ -228,7 +230,7 @@ class AsyncAdmin:
         self, role: str, key: Text | None = None, *, prefix: Text | None = None, end: Text | None = None
     ) -> None:
         """Revoke the permission that was granted for the same key, prefix or range."""
-        start, stop = interval(key, prefix, end)
+        start, stop = strict_interval(key, prefix, end)
         request = rpc.AuthRoleRevokePermissionRequest(role=role, key=start, range_end=stop)
         try:
             await self._call("RoleRevokePermission", request, role)

@@ -9,7 +9,7 @@ from actcd.client.cursor import Watched
 from actcd.client.errors import Compacted, Conflict, LeaseLost
 from actcd.client.items import encode, name_of, prefix_end
 from actcd.client.methods import DELETE, PUT
-from actcd.client.recipes import create, end_round
+from actcd.client.recipes import create, end_round, prefix_of
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -64,8 +64,8 @@ class AsyncDoubleBarrier:
         if count < 1:
             raise ValueError(f"a double barrier needs a count of at least 1, not {count}")
         self._connections = connections
-        self._waiters = encode(name) + b"/waiters/"
-        self._ready = encode(name) + b"/ready"
+        self._waiters = prefix_of(name) + b"waiters/"
+        self._ready = prefix_of(name) + b"ready"
         self._count = count
         self._ttl = ttl
         self._entries: list[_Entry] = []

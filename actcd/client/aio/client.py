@@ -17,16 +17,17 @@ from actcd.client.aio.queue import AsyncPriorityQueue, AsyncQueue
 from actcd.client.aio.registration import AsyncRegistration
 from actcd.client.aio.stream import AsyncStream
 from actcd.client.aio.watch import AsyncWatch
+from actcd.client.arguments import is_on
 from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import opened
 from actcd.client.items import Event, Reload, encode, interval, name_of
-from actcd.client.log import logger
+from actcd.client.log import logger, warn_once
 from actcd.client.methods import WAITING, find_method
 from actcd.client.recipes import lock_queue, read_queue, semaphore_queue, write_queue
 from actcd.client.settings import CONNECT_TIMEOUT_S, TIMEOUT_S, read_settings
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Mapping
     from types import TracebackType
     from typing import TypeAlias
 
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
 
     from actcd.client.aio.lease import AsyncLease
     from actcd.client.durations import Duration
+    from actcd.client.endpoints import Given
     from actcd.client.items import Text, Value
     from actcd.client.members import MemberStatus
     from actcd.client.settings import Pem, Secret, Trace
@@ -47,15 +49,16 @@ STATUS_TIMEOUT_S: Final = 3.0
 class AsyncClient(AsyncKeys):
     """A client of any etcd, for all tasks of a program.  docs/client.md describes the options.
 
-    *endpoints* are HOST:PORT or URLs, in a list or a text with commas; by default those of ETCD_ENDPOINTS or
-    ETCDCTL_ENDPOINTS, else 127.0.0.1:2379.  *ca*, *cert* and *key* are PEM files, read again for each connection, or
-    their contents; *server_name* is what certificates must name in place of the host.  Times are seconds or
-    timedeltas.  Raises ValueError.
+    *endpoints* are HOST:PORT or URLs, in a list or a text with commas, or one pair (HOST, PORT); by default those of
+    ETCD_ENDPOINTS or ETCDCTL_ENDPOINTS, else 127.0.0.1:2379.  *ca*, *cert* and *key* are PEM files, read again for each
+    connection, or their contents; *server_name* is what certificates must name in place of the host.  Only
+    ``verify=False`` turns their check off.  With *ca*, *cert*, or a *verify* that is false, None or empty, endpoints
+    without a scheme have TLS.  Times are seconds or timedeltas.  Raises ValueError.
     """
 
     def __init__(
         self,
-        endpoints: str | Iterable[str] | None = None,
+        endpoints: Given | None = None,
         *,
         user: str | None = None,
         password: Secret | None = None,
@@ -63,13 +66,13 @@ class AsyncClient(AsyncKeys):
         ca: Pem | None = None,
         cert: Pem | None = None,
         key: Pem | None = None,
-        verify: bool = True,
+        verify: bool | None = True,
         server_name: str = "",
         timeout: Duration | None = TIMEOUT_S,
         connect_timeout: Duration | None = CONNECT_TIMEOUT_S,
         keepalive_time: Duration | None = None,
         keepalive_timeout: Duration | None = None,
-        namespace: Text = "",
+        namespace: Text | None = "",
         ordered: bool = False,
         discovery_srv: str = "",
         discovery_srv_name: str = "",
@@ -90,6 +93,8 @@ class AsyncClient(AsyncKeys):
             keepalive_time_s=keepalive_time,
             keepalive_timeout_s=keepalive_timeout,
         )
+        if namespace is None:
+            warn_once("namespace=None gives the client all keys of the store; if that is meant, pass namespace=''")
         self._connections = Connections.of(settings, Login(), encode(namespace or ""))
         self._caller = self._connections.calls
 
@@ -231,7 +236,7 @@ class AsyncClient(AsyncKeys):
         It is put again after its lease was lost, the key was deleted, or the store was restored.  With ``wait=False``,
         the first put is also made in the background, so a program can start during an outage.
         """
-        registration = AsyncRegistration(self._connections, encode(key), encode(value), ttl, wait=wait)
+        registration = AsyncRegistration(self._connections, encode(key), encode(value), ttl, wait=is_on(wait))
         return opened(registration)  # type: ignore[no-any-return]
 
     def cache(
@@ -249,7 +254,7 @@ class AsyncClient(AsyncKeys):
         seconds continues in the background, and the cache is empty until then.
         """
         start, stop = _followed("cache", key, prefix, end)
-        cache = AsyncCache(self._connections, Watched(start, stop), on_change, wait=wait)
+        cache = AsyncCache(self._connections, Watched(start, stop), on_change, wait=is_on(wait))
         return opened(cache)  # type: ignore[no-any-return]
 
     def lock(

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Literal, TypeVar, overload
 from actcd.client.aio.lease import grant, renew_once, revoke
 from actcd.client.aio.ranges import AsyncRange, Pages
 from actcd.client.aio.transaction import run
+from actcd.client.arguments import id_of
 from actcd.client.conditions import Key
 from actcd.client.durations import seconds_of
 from actcd.client.errors import Conflict, EtcdError, LeaseNotFound, PermissionDenied
@@ -59,7 +60,7 @@ class AsyncKeys:
         key: Text,
         value: Value | None = None,
         *,
-        lease: SupportsIndex = 0,
+        lease: SupportsIndex | None = 0,
         ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
@@ -73,7 +74,7 @@ class AsyncKeys:
         key: Text,
         value: Value | None = None,
         *,
-        lease: SupportsIndex = 0,
+        lease: SupportsIndex | None = 0,
         ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
@@ -86,7 +87,7 @@ class AsyncKeys:
         key: Text,
         value: Value | None = None,
         *,
-        lease: SupportsIndex = 0,
+        lease: SupportsIndex | None = 0,
         ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
@@ -109,7 +110,7 @@ class AsyncKeys:
         key: Text,
         value: Value,
         *,
-        lease: SupportsIndex = 0,
+        lease: SupportsIndex | None = 0,
         ttl: Duration | None = None,
         timeout: Duration | None = None,
     ) -> int | None:
@@ -117,7 +118,7 @@ class AsyncKeys:
         if ttl is None:
             done = await self.txn(when=[Key(key).is_missing], then=[Put(key, value, lease)], timeout=timeout)
             return done.revision if done else None
-        own = await self._expiring(ttl, timeout, has_lease=bool(index(lease)))
+        own = await self._expiring(ttl, timeout, has_lease=bool(id_of(lease)))
 
         async def create_or_revoke() -> int | None:
             revision = await self.create(key, value, lease=own, timeout=timeout)
@@ -253,8 +254,8 @@ class AsyncKeys:
     ) -> V:
         """Replace the value by the result of *change*, and return the new value.
 
-        *change* gets None if the key does not exist.  After a conflict with another client it is called again.  The key
-        keeps its lease.
+        *change* gets the value as bytes, or None if the key does not exist.  After a conflict with another client it is
+        called again.  The key keeps its lease.
         """
         item = await self.get(key, timeout=timeout)
         for _ in range(CONFLICTS_MAX):

@@ -6,6 +6,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Self
 
 from actcd.client.aio.tenure import AsyncTenure
+from actcd.client.arguments import is_on
 from actcd.client.drivers.aio import current, for_caller
 from actcd.client.durations import wait_limit_s
 from actcd.client.errors import NotHeld
@@ -21,9 +22,20 @@ class AsyncLock(AsyncTenure):
     """A lock that is held from acquire() to release(), or in a ``with`` block, as long as its lease lives."""
 
     @for_caller
-    async def acquire(self, timeout: Duration | None = None) -> bool:
-        """Wait for the lock; return False if it was not free within *timeout* seconds.  True waits, as None does."""
+    async def acquire(self, timeout: Duration | None = None, *, blocking: bool = True) -> bool:
+        """Wait for the lock; return False if it was not free within *timeout* seconds.  True waits, as None does.
+
+        As in threading, ``blocking=False`` does not wait, and excludes a *timeout*.
+        """
+        if not is_on(blocking):
+            if timeout is not None:
+                raise ValueError("an acquire() with blocking=False has no timeout")
+            timeout = 0
         return await self._acquire(wait_limit_s(timeout)) is not None
+
+    def locked(self) -> bool:
+        """Whether any task holds the lock through this object.  It sends no request, so it sees no other holders."""
+        return any(place.revision and not place.lease.lost for place in list(self._places))
 
     async def _acquire(self, limit_s: float | None) -> Place | None:
         if limit_s is None and self._queue.is_exclusive and any(self._is_mine(place) for place in list(self._blocks)):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, overload
 
 from actcd.client.cursor import Watched
 from actcd.client.errors import Compacted
@@ -31,6 +31,8 @@ class AsyncQueue:
     _sort_target = rpc.RangeRequest.MOD
 
     def __init__(self, connections: Connections, name: Text) -> None:
+        if not encode(name):
+            raise ValueError("a queue needs a name: without one, get() would delete any key that begins with '/'")
         self._connections = connections
         self._prefix = encode(name) + b"/"
         self._abandoned: list[Shielded[KeyValue | None]] = []
@@ -45,6 +47,12 @@ class AsyncQueue:
             key = prefix + b"/%d" % time.time_ns()
             if (await connections.txn(create(key, value), repeatable=False)).succeeded:
                 return
+
+    @overload
+    async def get(self, timeout: None = None) -> bytes: ...
+
+    @overload
+    async def get(self, timeout: Duration | None) -> bytes | None: ...
 
     async def get(self, timeout: Duration | None = None) -> bytes | None:
         """Take the first value, and wait for one if need be; None if there is none within *timeout* seconds.

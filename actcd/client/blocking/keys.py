@@ -8,6 +8,7 @@ from contextlib import suppress
 from operator import index
 from typing import TYPE_CHECKING, Literal, TypeVar, overload
 
+from actcd.client.arguments import id_of
 from actcd.client.blocking.lease import grant, renew_once, revoke
 from actcd.client.blocking.ranges import Pages, Range
 from actcd.client.blocking.transaction import run
@@ -60,7 +61,7 @@ class Keys:
         key: Text,
         value: Value | None = None,
         *,
-        lease: SupportsIndex = 0,
+        lease: SupportsIndex | None = 0,
         ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
@@ -74,7 +75,7 @@ class Keys:
         key: Text,
         value: Value | None = None,
         *,
-        lease: SupportsIndex = 0,
+        lease: SupportsIndex | None = 0,
         ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
@@ -87,7 +88,7 @@ class Keys:
         key: Text,
         value: Value | None = None,
         *,
-        lease: SupportsIndex = 0,
+        lease: SupportsIndex | None = 0,
         ttl: Duration | None = None,
         keep_lease: bool = False,
         keep_value: bool = False,
@@ -110,7 +111,7 @@ class Keys:
         key: Text,
         value: Value,
         *,
-        lease: SupportsIndex = 0,
+        lease: SupportsIndex | None = 0,
         ttl: Duration | None = None,
         timeout: Duration | None = None,
     ) -> int | None:
@@ -118,7 +119,7 @@ class Keys:
         if ttl is None:
             done = self.txn(when=[Key(key).is_missing], then=[Put(key, value, lease)], timeout=timeout)
             return done.revision if done else None
-        own = self._expiring(ttl, timeout, has_lease=bool(index(lease)))
+        own = self._expiring(ttl, timeout, has_lease=bool(id_of(lease)))
 
         def create_or_revoke() -> int | None:
             revision = self.create(key, value, lease=own, timeout=timeout)
@@ -254,8 +255,8 @@ class Keys:
     ) -> V:
         """Replace the value by the result of *change*, and return the new value.
 
-        *change* gets None if the key does not exist.  After a conflict with another client it is called again.  The key
-        keeps its lease.
+        *change* gets the value as bytes, or None if the key does not exist.  After a conflict with another client it is
+        called again.  The key keeps its lease.
         """
         item = self.get(key, timeout=timeout)
         for _ in range(CONFLICTS_MAX):

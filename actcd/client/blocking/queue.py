@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import time
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, overload
 
 from actcd.client.cursor import Watched
 from actcd.client.errors import Compacted
@@ -32,6 +32,8 @@ class Queue:
     _sort_target = rpc.RangeRequest.MOD
 
     def __init__(self, connections: Connections, name: Text) -> None:
+        if not encode(name):
+            raise ValueError("a queue needs a name: without one, get() would delete any key that begins with '/'")
         self._connections = connections
         self._prefix = encode(name) + b"/"
         self._abandoned: list[Shielded[KeyValue | None]] = []
@@ -46,6 +48,12 @@ class Queue:
             key = prefix + b"/%d" % time.time_ns()
             if (connections.txn(create(key, value), repeatable=False)).succeeded:
                 return
+
+    @overload
+    def get(self, timeout: None = None) -> bytes: ...
+
+    @overload
+    def get(self, timeout: Duration | None) -> bytes | None: ...
 
     def get(self, timeout: Duration | None = None) -> bytes | None:
         """Take the first value, and wait for one if need be; None if there is none within *timeout* seconds.

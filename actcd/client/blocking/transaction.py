@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from actcd.client.arguments import id_of
 from actcd.client.drivers.blocking import Lock
 from actcd.client.errors import Compacted, Conflict
 from actcd.client.items import Item, decode, encode, item_of
@@ -53,10 +54,10 @@ class Transaction:
         self._revision = self._revision or answer.header.revision
         self._read[name] = item_of(answer.kvs[0]) if answer.kvs else None
 
-    def put(self, key: Text, value: Value, *, lease: SupportsIndex = 0) -> None:
+    def put(self, key: Text, value: Value, *, lease: SupportsIndex | None = 0) -> None:
         """Put *value*, once the function has returned."""
         name = encode(key)
-        self._written[name] = rpc.PutRequest(key=name, value=encode(value), lease=lease.__index__())
+        self._written[name] = rpc.PutRequest(key=name, value=encode(value), lease=id_of(lease))
 
     def delete(self, key: Text) -> None:
         """Delete *key*, once the function has returned."""

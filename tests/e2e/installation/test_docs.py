@@ -49,10 +49,13 @@ PARAMETER_TYPES = {
 }
 TYPED_OPTIONS = """
 from typing import assert_type
+from actcd.client import Queue
 from janitor import Janitor
 
-def check(janitor: Janitor) -> None:
+def check(janitor: Janitor, queue: Queue) -> None:
     assert_type(janitor.node.options.keep, int)
+    assert_type(queue.get(), bytes)
+    assert_type(queue.get(timeout=1), bytes | None)
 """
 
 

@@ -38,7 +38,7 @@ def recorded(folder, seed=1):
             source.save()
     if source.archived < source.revision:
         source.save_changes()
-    return Archive(str(folder)), states
+    return Archive(folder), states
 
 
 def test_every_revision_can_be_read(tmp_path):
