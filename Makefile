@@ -204,8 +204,9 @@ nemesis: compiled ## clusters of processes under kills, pauses, partitions and f
 	$(BIN)/python -m tests.nemesis --minutes $(or $(MINUTES),10) $(if $(SEED),--seed $(SEED),--from $(FROM)) $(if $(PROGRAMS),--programs $(PROGRAMS)) \
 		$(if $(THROUGH),--through $(THROUGH))
 
+# NAMES=1 gives them one name for all members, whose name server is silent at times. That needs Linux.
 nemesis-locks: compiled ## three `actcd lock` commands compete under the same faults, for MINUTES
-	$(BIN)/python -m tests.nemesis.locks --minutes $(or $(MINUTES),5) --seed $(or $(SEED),$(FROM))
+	$(BIN)/python -m tests.nemesis.locks --minutes $(or $(MINUTES),5) --seed $(or $(SEED),$(FROM)) $(if $(NAMES),--names)
 
 # MEMBERS_PYTHON is the interpreter of another installation of actcd, which then runs the members.
 age: compiled ## three members under the highest churn, for MINUTES: nothing may go on growing

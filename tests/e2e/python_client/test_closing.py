@@ -7,6 +7,8 @@ from contextlib import contextmanager
 import pytest
 
 from actcd.client import Client, Closed
+from actcd.client.blocking import renewer
+from actcd.client.drivers.system import now
 from tests.e2e.harness import wait_for
 from tests.e2e.python_client.waiting import TTL_S, WAIT_S, watcher_count
 
@@ -31,6 +33,32 @@ def other(member):
 def on_another_thread(function):
     with ThreadPoolExecutor() as pool:
         return pool.submit(function).result()
+
+
+def test_close_revokes_many_leases_together(make_client, member, other):
+    """Some have ended already.  Only the first of each hundred is a call of its own."""
+    calls = []
+    client = make_client(member.endpoint, timeout=WAIT_S)
+    leases = [client.lease(TTL_S) for _ in range(250)]
+    for lease in leases[::10]:
+        other.revoke_lease(lease.id)
+    call = client._caller.call
+    client._caller.call = lambda *arguments, **options: calls.append(1) or call(*arguments, **options)
+    client.close()
+    assert {lease.id for lease in leases}.isdisjoint(other.leases())
+    assert len(calls) == 3
+
+
+def test_close_goes_on_while_revocations_succeed(member, other, monkeypatch):
+    """By the client's clock, they take three times as long as close() waits for one."""
+    client, skipped = Client(member.endpoint, timeout=WAIT_S), []
+    leases = [client.lease(100 * TTL_S) for _ in range(30)]
+    monkeypatch.setattr(renewer, "REVOCATIONS_MAX", 1)
+    monkeypatch.setattr(renewer, "now", lambda: now() + sum(skipped))
+    call = client._caller.call
+    client._caller.call = lambda *arguments, **options: skipped.append(TTL_S / 5) or call(*arguments, **options)
+    client.close()
+    assert {lease.id for lease in leases}.isdisjoint(other.leases())
 
 
 def test_the_waiters_of_every_recipe_get_closed(client, other):

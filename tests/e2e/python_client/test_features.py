@@ -60,6 +60,30 @@ def test_ranges_are_limited_sorted_and_filtered(client, monkeypatch):
             client.range(prefix="", **wrong)
 
 
+def test_the_client_filters_pages_as_the_server_does(client, monkeypatch):
+    for form in ("aio", "blocking"):
+        monkeypatch.setattr(f"actcd.client.{form}.ranges.PAGE_KEYS", 1)
+    revisions = [client.put(key, "") for key in "afbecdcfb"]
+    for name in ("min_mod_revision", "max_mod_revision", "min_create_revision", "max_create_revision"):
+        for bound in revisions:
+            [whole] = client.txn(then=[Get(prefix="", **{name: bound})]).results
+            assert keys(client.range(prefix="", keys_only=True, **{name: bound})) == keys(whole)
+
+
+def test_habits_of_other_libraries_are_accepted(client):
+    client.put("a", 1, lease=None)
+    client.create("b", 1, lease=None, ttl=600)
+    client.txn(then=[Put("c", 1, lease=None)])
+    assert [bool(item.lease) for item in client.range(prefix="")] == [False, True, False]
+    lock, other = client.lock("lock", ttl=600), client.lock("lock", ttl=600)
+    assert [lock.locked(), lock.acquire(blocking=False), lock.locked()] == [False, True, True]
+    assert [other.acquire(blocking=False), other.locked()] == [False, False]
+    with pytest.raises(ValueError, match="has no timeout"):
+        other.acquire(blocking=False, timeout=1)
+    lock.lease.abandon()
+    assert not lock.locked()
+
+
 def test_writes_return_previous_values_and_keep_parts(client):
     lease = client.grant_lease(600)
     assert client.put("a", 1, lease=lease, previous=True).previous is None

@@ -2,6 +2,7 @@
 
 import pytest
 
+from actcd.client.aio.renewals import Renewals
 from actcd.client.cursor import Cursor, Watched, ended
 from actcd.client.endpoints import Candidates, Endpoint, read_endpoint, read_endpoints
 from actcd.client.errors import (
@@ -181,6 +182,42 @@ def test_reasons_of_cancelled_watches() -> None:
     for final in ("etcdserver: user name is empty", "etcdserver: mvcc: required revision has been compacted"):
         outcome = ended(response(1, canceled=True, cancel_reason=final))
         assert what_next(outcome, repeatable=True, has_user=False) is Next.FAIL
+
+
+def test_the_address_that_serves_is_asked_first_and_a_failed_one_last():
+    """The order of the name server's answer decides only among the others."""
+    name = read_endpoint("a")
+    candidates = Candidates([name])
+
+    def order(answer):
+        return "".join(candidates.addresses_in_order(name, list(answer)))
+
+    candidates.skip(name._replace(address="x"))
+    assert order("xyzy") == "yzx"
+    candidates.prefer(name._replace(address="y"))
+    assert order("zxyw") == "yzwx"
+    candidates.skip(name._replace(address="y"))
+    assert [order("yxz"), order("z"), order("yxz")] == ["zxy", "z", "yxz"]
+
+
+@pytest.mark.parametrize("count", [400, 4000])
+def test_the_calls_and_scans_of_renewals_do_not_grow_with_the_leases(count, monkeypatch):
+    """The leases are granted at an even pace.  No renewal is late, and none is more than a second early."""
+    leases, scans, calls_count = Renewals(), [], 0
+    alive = leases.alive
+    monkeypatch.setattr(leases, "alive", lambda now_s: scans.append(now_s) or alive(now_s))
+    for number in range(count):
+        now_s = 10 * number / count
+        leases.add(Renewal(number, 30, LeaseClock(30, now_s), None))
+        assert (leases.next_due_s(now_s), leases.expired(now_s)) == (10, [])
+    while (now_s := leases.next_due_s(now_s)) < 40:
+        unanswered, calls_count = Unanswered(), calls_count + 1
+        for lease in unanswered.add_due(alive(now_s), now_s):
+            assert 0 <= lease.clock.due_s - now_s <= 1.001
+            unanswered.answer(lease.id, 30, now_s)
+    assert calls_count == len(scans) <= 31
+    leases.add(short := Renewal(-1, 3, LeaseClock(3, 35), None))
+    assert (leases.next_due_s(35), leases.expired(37.9), leases.expired(38)) == (36, [], [short])
 
 
 def test_a_lease_expires_by_the_clients_clock() -> None:
