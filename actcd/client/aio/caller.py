@@ -354,6 +354,8 @@ class Caller:
         self.candidates.skip(route.endpoint)
         if not route.untried:
             self._timeouts_count = self._timeouts_count + 1 if isinstance(error, TimeoutError) else 0
+        if route.attempts_count > 1:  # an address that has accepted the connection has given the better reason
+            return
         name, reason = str(route.endpoint), reason_of(error)
         if route.lookup_failure:
             reason += f", at an earlier address ({route.lookup_failure})"

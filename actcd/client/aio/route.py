@@ -26,8 +26,9 @@ class Route:
 
     def __init__(self, endpoint: Endpoint, candidates: Candidates, settings: Settings) -> None:
         self.endpoint = endpoint
-        """With the address that has last accepted a connection."""
+        """With the address of the last attempt."""
         self.untried: list[Address] = []
+        self.attempts_count = 0
         self.lookup_failure = ""
         """Why the addresses are those of an earlier lookup."""
         self._candidates = candidates
@@ -51,12 +52,15 @@ class Route:
         """Connect to the next address that accepts; raises WireError, OSError and ValueError."""
         settings, plug = self._settings, None
         addresses, self.untried = self.untried, []
+        self.attempts_count += 1
         context = settings.context(self.endpoint)
         deadline_s = now() + timeout_s
         if addresses:
+            self.endpoint = self.endpoint._replace(address=addresses[0])  # in case it uses up the time
             plug, address = await connect_any(addresses, timeout_s)
             self.endpoint = self.endpoint._replace(address=address)
-            self.untried = addresses[addresses.index(address) + 1 :]
+            if has_several_hosts(addresses):
+                self.untried = addresses[addresses.index(address) + 1 :]
         left_s = max(deadline_s - now(), 0.001)
         return await Channel.connect(self.endpoint, context, settings.limits, left_s, settings.proxies, plug)
 

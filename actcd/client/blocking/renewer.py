@@ -161,7 +161,7 @@ class Renewer:
             self._workers.start(revoke, "etcd ended lease")
 
     def close(self) -> None:
-        """Revoke all leases; the rest expires if none could be revoked for REVOKE_TIMEOUT_S.
+        """Revoke all leases.  If no revocation succeeds for REVOKE_TIMEOUT_S, the remaining leases expire.
 
         A call repeats the unfinished steps of an overlapping one.  It cannot wait for that one, which it may have
         interrupted as a signal handler.
