@@ -95,6 +95,8 @@ class Unanswered:
             and all(next_renewal_s(lease.ttl_s, sent_s) <= now_s for _, sent_s in self._sent.get(lease.id, ()))
         ]
         due.sort(key=lambda lease: lease.clock.due_s)
+        if due and due[0].clock.due_s > now_s:  # early renewals alone would keep the call from ending
+            return []
         for lease in due:
             self._sent.setdefault(lease.id, deque()).append((lease, now_s))
         return due

@@ -7,6 +7,8 @@ import threading
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from actcd.client.lease_clock import Renewal
 
 
@@ -24,8 +26,8 @@ class Renewals:
             self._due_s = min(self._due_s, lease.clock.due_s)
             self._ends_s = min(self._ends_s, lease.clock.ends_s)
 
-    def alive(self, now_s: float) -> list[Renewal]:
-        return [lease for lease in self.all.copy() if not lease.clock.is_over(now_s)]
+    def alive(self, now_s: float) -> Iterator[Renewal]:
+        return (lease for lease in self.all.copy() if not lease.clock.is_over(now_s))
 
     def make_due(self, now_s: float) -> None:
         """Make all leases due."""

@@ -327,9 +327,9 @@ class Renewer:
         unanswered, tick_s, silent_since_s = Unanswered(), 0.0, now()
         while True:
             if (now_s := now()) >= tick_s:
-                tick_s = now_s + TICK_S
                 due = unanswered.add_due(self._leases.alive(now_s), now_s)
                 exchange.send_all(rpc.LeaseKeepAliveRequest(ID=lease.id) for lease in due)
+                tick_s = now() + TICK_S  # from now, or long scans would leave no time for the responses
             if not unanswered:
                 return True
             try:

@@ -1,7 +1,10 @@
 """Decisions of the Python client: endpoints, retries, positions of watches, and times of leases."""
 
+from types import SimpleNamespace
+
 import pytest
 
+from actcd.client import Client
 from actcd.client.aio.renewals import Renewals
 from actcd.client.cursor import Cursor, Watched, ended
 from actcd.client.endpoints import Candidates, Endpoint, read_endpoint, read_endpoints
@@ -20,6 +23,7 @@ from actcd.client.errors import (
 from actcd.client.items import encode, events_of, interval, name_of
 from actcd.client.lease_clock import LeaseClock, Renewal, Unanswered
 from actcd.client.outcome import Outcome
+from actcd.proto.rpc_pb2 import LeaseKeepAliveResponse
 from tests.unit.client.responses import response
 
 
@@ -215,9 +219,22 @@ def test_the_calls_and_scans_of_renewals_do_not_grow_with_the_leases(count, monk
         for lease in unanswered.add_due(alive(now_s), now_s):
             assert 0 <= lease.clock.due_s - now_s <= 1.001
             unanswered.answer(lease.id, 30, now_s)
+        assert unanswered.add_due(alive(now_s), now_s + 0.5) == []
     assert calls_count == len(scans) <= 31
     leases.add(short := Renewal(-1, 3, LeaseClock(3, 35), None))
     assert (leases.next_due_s(35), leases.expired(37.9), leases.expired(38)) == (36, [], [short])
+
+
+def test_a_long_scan_of_the_leases_is_not_repeated_for_each_response(monkeypatch):
+    """Each scan takes a second."""
+    renewals, scans = Client("a")._connections.renewer, []
+    leases = [Renewal(number, 30, LeaseClock(30, -10), None) for number in range(9)]
+    responses = [LeaseKeepAliveResponse(ID=lease.id, TTL=30).SerializeToString() for lease in leases]
+    monkeypatch.setattr("actcd.client.blocking.renewer.now", lambda: len(scans))
+    monkeypatch.setattr(renewals._leases, "alive", lambda now_s: scans.append(now_s) or leases)
+    exchange = SimpleNamespace(send_all=list, receive=lambda _: responses.pop())
+    assert renewals._exchange(None, SimpleNamespace(), exchange)
+    assert scans == [0]
 
 
 def test_a_lease_expires_by_the_clients_clock() -> None:
