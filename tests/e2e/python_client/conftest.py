@@ -58,3 +58,11 @@ def client(make_client: Callable[..., Any], member: Server) -> Any:
 def plain_options(member):
     """The options of a client, as JSON, for programs that also run with secure_options."""
     return json.dumps({"endpoints": member.endpoint})
+
+
+@pytest.fixture
+def often(monkeypatch):
+    """Renewals and progress requests follow each other quickly."""
+    monkeypatch.setattr("actcd.client.lease_clock.RENEWALS", 1000)
+    for form in ("aio", "blocking"):
+        monkeypatch.setattr(f"actcd.client.{form}.watch_streams.PROGRESS_S", 0.05)

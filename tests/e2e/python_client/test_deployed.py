@@ -1,7 +1,6 @@
 """The client's contract behind load balancers, in signal handlers, and with green threads."""
 
 import asyncio
-import os
 import select
 import signal
 import subprocess
@@ -15,26 +14,14 @@ import pytest
 from actcd.client import AsyncClient, Client, Closed, OutcomeUnknown, Unavailable
 from tests.e2e import releases
 from tests.e2e.cluster import SharedCluster
-from tests.e2e.harness import ROOT, Server, actcd, reserve_port, running, wait_for
+from tests.e2e.harness import Server, actcd, reserve_port, running, wait_for
 from tests.e2e.python_client.balancers import Relay, balancer
+from tests.e2e.python_client.programs import output_of
 from tests.e2e.python_client.traffic import Traffic
+from tests.e2e.python_client.waiting import wait_for_renewals
 from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
-
-
-@pytest.fixture
-def often(monkeypatch):
-    """Renewals and progress requests follow each other quickly."""
-    monkeypatch.setattr("actcd.client.lease_clock.RENEWALS", 1000)
-    for form in ("aio", "blocking"):
-        monkeypatch.setattr(f"actcd.client.{form}.watch_streams.PROGRESS_S", 0.05)
-
-
-def wait_for_renewals(lease):
-    for _ in range(2):  # the first response may have been on its way
-        ends_s = lease.clock.ends_s
-        wait_for(lambda ends_s=ends_s: lease.clock.ends_s > ends_s, 40, "the lease is renewed")
 
 
 @pytest.mark.parametrize("kind", ["nginx", "haproxy"])
@@ -367,11 +354,3 @@ with Node(tls=True, auth=True) as node:
     print(node.client.put("a", "b"))
 """
     assert output_of(program) == "2\n"
-
-
-def output_of(program, *arguments):
-    environment = {**os.environ, "PYTHONPATH": str(ROOT / "build" / "green")}
-    command = [sys.executable, "-W", "ignore", "-c", program, *arguments]
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=200, check=False)
-    assert done.returncode == 0, done.stderr
-    return done.stdout

@@ -20,7 +20,8 @@ from tests.e2e.grpc_proxies import GrpcProxy, TcpGateway, proxy_of
 from tests.e2e.harness import ACTCD, Server, actcd, running, running_together, wait_for
 from tests.e2e.named_cluster import NAME, named_cluster
 from tests.e2e.python_client.balancers import Relay
-from tests.e2e.python_client.test_deployed import often, output_of, wait_for_renewals  # noqa: F401 - a fixture
+from tests.e2e.python_client.programs import output_of
+from tests.e2e.python_client.waiting import wait_for_renewals
 from tests.support import name_server
 from tests.support.linux import needs_linux
 from tests.support.name_server import NameServer, lookup_threads

@@ -3,9 +3,8 @@
 import asyncio
 import socket
 import ssl
-import sys
 import threading
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 
 import pytest
 import structlog
@@ -19,20 +18,6 @@ from tests.support.pki import Authority
 
 ANSWER = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\nhi"
 ESTABLISHED = b"HTTP/1.1 200 Connection established\r\n\r\n"
-
-
-@pytest.fixture
-def ports():
-    """Ports on loopback: one that accepts, one that refuses, and one that drops packets because its queue is full."""
-    if sys.platform != "linux":
-        pytest.skip("needs Linux' queue of connections")
-    with ExitStack() as stack:
-        good = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
-        silent = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
-        stack.enter_context(socket.create_connection(silent.getsockname()))
-        closed = stack.enter_context(socket.socket())
-        closed.bind(("127.0.0.1", 0))
-        yield {name: each.getsockname() for name, each in {"good": good, "silent": silent, "closed": closed}.items()}
 
 
 def resolving(monkeypatch, addresses):

@@ -13,7 +13,6 @@ import pytest
 from actcd.extensions.webhook_connection import ReceiverConnection
 from actcd.net import dialing, lookups
 from tests.support.name_server import NameServer, lookup_threads
-from tests.unit.net.test_dialing import ports  # noqa: F401 - a fixture
 
 WAIT_S = 60.0
 
@@ -76,7 +75,7 @@ def test_hanging_lookups_are_bounded_and_a_late_answer_is_kept(names, monkeypatc
     assert found("a.test", 0) == ["127.0.0.1"]
 
 
-def test_a_lookup_needs_neither_the_loops_pool_nor_a_new_thread(names, ports, monkeypatch):  # noqa: F811
+def test_a_lookup_needs_neither_the_loops_pool_nor_a_new_thread(names, ports, monkeypatch):
     names.publish("a.test", "127.0.0.1")
 
     async def connect_with_a_full_pool():
@@ -97,7 +96,7 @@ def test_a_lookup_needs_neither_the_loops_pool_nor_a_new_thread(names, ports, mo
     assert found("a.test", 0) == ["127.0.0.2"]
 
 
-def test_a_late_answer_replaces_an_address_that_drops_packets(names, ports, monkeypatch):  # noqa: F811
+def test_a_late_answer_replaces_an_address_that_drops_packets(names, ports, monkeypatch):
     """So a peer finds a pod's new address within the same attempt."""
     monkeypatch.setattr(lookups, "PATIENCE_S", 0)
     names.publish("a.test", "{}:{}".format(*ports["silent"]))
