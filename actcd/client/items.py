@@ -180,9 +180,14 @@ def interval(key: Text | None, prefix: Text | None, end: Text | None = None) -> 
 
 
 def strict_interval(key: Text | None, prefix: Text | None, end: Text | None) -> tuple[bytes, bytes]:
-    """Like interval(), for deletions and permissions, in which an empty *end* would do harm; raises ValueError."""
+    """Like interval(), for deletions and permissions, in which an empty *end* or *prefix* can do harm.
+
+    Raises ValueError for the first, and warns of the second.
+    """
     if end is not None and not encode(end):
         raise ValueError(f"end is empty: {_EMPTY_END}")
+    if key is None and prefix is not None and not encode(prefix):
+        warn_once(r"an empty prefix concerns all keys; if that is meant, pass the key '\0' and end='\0'")
     return interval(key, prefix, end)
 
 

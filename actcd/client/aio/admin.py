@@ -11,7 +11,7 @@ from actcd.client.aio.stream import AsyncStream
 from actcd.client.drivers.aio import complete, run_blocking
 from actcd.client.errors import EtcdError, InvalidRequest, Unavailable
 from actcd.client.items import decode, strict_interval
-from actcd.client.log import warn_of_slash
+from actcd.client.log import warn_of_slash, warn_once
 from actcd.client.members import Alarm, Member, Permission, Snapshot, member_of
 from actcd.client.methods import METHODS
 from actcd.proto import auth_pb2
@@ -166,7 +166,7 @@ class AsyncAdmin:
     async def add_user(self, name: str, password: str | None) -> None:
         """Create a user.  With the *password* None, it can log in only by a certificate."""
         if password is not None and not password:
-            raise ValueError("the password is empty, so anyone could log in; None allows only certificates")
+            warn_once("a user has an empty password, so anyone can log in as it; None allows only certificates")
         options = auth_pb2.UserAddOptions(no_password=password is None)
         await self._call("UserAdd", rpc.AuthUserAddRequest(name=name, password=password, options=options), name)
 

@@ -1,9 +1,10 @@
 """Arguments that are None or empty because a variable is not set, texts for bools, and sequences for pairs.
 
 None turns off a protection, widens a deletion, or chooses another store in silence.  An argument that equals its
-documented default, or `prefix=""`, means what the manual says.
+documented default means what the manual says.
 """
 
+from contextlib import suppress
 from types import SimpleNamespace
 
 import pytest
@@ -59,7 +60,7 @@ TABLE = {
     # Users.
     "checks(user='', password='secret')": REFUSED,
     "checks(user='ann', password=None)": REFUSED,
-    "client().admin.add_user('ann', '')": REFUSED,
+    "client().admin.add_user('ann', '')": warns("empty password"),
     "client().admin.add_user('ann', None)": Unavailable,
     "client().admin.grant_permission('role', 'read', '/a', end='')": REFUSED,
     "client().admin.grant_permission('role', 'read', '')": REFUSED,
@@ -97,6 +98,9 @@ TABLE = {
     "client().txn(then=[Delete('/a', end=b'')])": REFUSED,
     "Delete('/a', end=None).request().range_end": b"",
     r"Delete('/a', end='\0').request().range_end": b"\0",
+    "client().delete(prefix='')": warns("all keys"),
+    "client().admin.grant_permission('role', 'read', prefix=b'')": warns("all keys"),
+    "Delete(prefix='').request() == Delete('\\0', end='\\0').request()": True,
     "client().delete('')": REFUSED,
     "client().delete(None)": REFUSED,
     "client().delete(prefix=None)": REFUSED,
@@ -161,7 +165,8 @@ def test_no_argument_is_misread(call, expected, caplog):
         with pytest.raises(expected):
             eval(call)
     elif isinstance(expected, SimpleNamespace):
-        eval(call)
+        with suppress(Unavailable):
+            eval(call)
         assert expected.warning in caplog.text
     else:
         assert eval(call) == expected
