@@ -6,16 +6,13 @@ the Maintenance section of the etcd v3 API.
 
 from __future__ import annotations
 
-from typing import Final
+import sys
 
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, PLENTY_BYTES
 from actcd.core.apply.cost import surely_fits_bytes
 
 DEFAULT_QUOTA_BYTES = 2 << 30
 """The quota if 0 is configured."""
-
-_UNLIMITED_BYTES: Final = 1 << 56
-"""The room without a quota. Compiled code is slower with numbers from 2**62 on, and this one is multiplied."""
 
 NEARLY_FULL = 0.8
 """From this part of the quota on, the rest is kept for prefixes whose history is within their limits."""
@@ -53,7 +50,7 @@ class Quota:
 
     def room_bytes(self, data_bytes: int) -> int:
         """Return the lowest cost that exceeds the quota."""
-        return _UNLIMITED_BYTES if self._limit_bytes is None else self._limit_bytes - data_bytes
+        return sys.maxsize if self._limit_bytes is None else self._limit_bytes - data_bytes
 
 
 NO_QUOTA = Quota(-1)

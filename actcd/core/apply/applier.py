@@ -18,7 +18,7 @@ from google.protobuf.message import DecodeError
 
 from actcd.core.alarms.alarm_store import Alarm, AlarmStore
 from actcd.core.apply.auth import AuthApplier
-from actcd.core.apply.cost import put_cost, surely_fits_bytes, txn_cost
+from actcd.core.apply.cost import highest_cost, put_cost, txn_cost
 from actcd.core.apply.effects import Effects, ScheduledCompaction
 from actcd.core.apply.entry_kinds import ENTRY_FIELDS
 from actcd.core.apply.fast_path import parse_entry
@@ -201,7 +201,7 @@ class Applier:
     def critical_cost(self, entry: Entry) -> int:
         """Return the cost of a put or transaction that might raise the NOSPACE alarm; 0 for all other entries."""
         kind = ENTRY_FIELDS.get(entry.data[:1])
-        if kind not in {"put", "txn"} or self.alarms.any or len(entry.data) <= self._fits_bytes():
+        if kind not in {"put", "txn"} or self.alarms.any or self.has_room(highest_cost(len(entry.data))):
             return 0
         try:
             request = InternalRaftRequest.FromString(entry.data)
@@ -212,9 +212,6 @@ class Applier:
     def has_room(self, cost: int) -> bool:
         """Return whether a request of this cost is within the quota."""
         return self.quota.has_room(data_bytes=self.data_bytes, cost_bytes=cost)
-
-    def _fits_bytes(self) -> int:
-        return surely_fits_bytes(self.quota.room_bytes(self.data_bytes))
 
     def take_effects(self) -> Effects:
         """Return the effects since the last call."""
@@ -283,7 +280,7 @@ class Applier:
 
     def _apply_request(self, entry: Entry) -> Steps[None] | None:
         data = entry.data
-        self._surely_fits = len(data) <= self._fits_bytes()
+        self._surely_fits = self.has_room(highest_cost(len(data)))
         if self._surely_fits and not self.alarms.any and not self._auth_store.enabled:
             plain = parse_entry(data)
             if plain is not None:

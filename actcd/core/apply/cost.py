@@ -30,6 +30,11 @@ _PUT_SIZE_BYTES_MIN: Final = 7
 """Encoded size of the smallest operation that puts a key."""
 
 
+def highest_cost(size_bytes: int) -> int:
+    """Return an upper bound of the cost of any request with this encoded size."""
+    return size_bytes + PUT_OVERHEAD_BYTES * (size_bytes // _PUT_SIZE_BYTES_MIN + 1)
+
+
 def surely_fits_bytes(room_bytes: int) -> int:
     """Return the encoded size up to which any request costs less than *room_bytes*; negative if there is none.
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from actcd.core.apply.cost import PUT_OVERHEAD_BYTES, put_cost, surely_fits_bytes, txn_cost
+from actcd.core.apply.cost import PUT_OVERHEAD_BYTES, highest_cost, put_cost, surely_fits_bytes, txn_cost
 from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest
 
 PUT = RequestOp(request_put=PutRequest(key=b"kk", value=b"vvv"))
@@ -35,6 +35,7 @@ def test_nested_operations_have_the_same_cost(txn: TxnRequest, cost: int) -> Non
     """Otherwise a nested transaction could exceed the quota unnoticed (etcd issue 22139)."""
     assert txn_cost(txn) == cost
     assert txn.ByteSize() > surely_fits_bytes(txn_cost(txn))
+    assert highest_cost(txn.ByteSize()) >= txn_cost(txn)
 
 
 def test_the_quick_bound_holds_for_small_puts() -> None:
@@ -43,6 +44,7 @@ def test_the_quick_bound_holds_for_small_puts() -> None:
         txn = TxnRequest(success=[RequestOp(request_put=PutRequest(key=b"%d" % number)) for number in range(count)])
         assert txn_cost(txn) == sum(put_cost(op.request_put) for op in txn.success)
         assert txn.ByteSize() > surely_fits_bytes(txn_cost(txn))
+        assert highest_cost(txn.ByteSize()) >= txn_cost(txn)
 
 
 def test_nothing_fits_where_there_is_no_room() -> None:
