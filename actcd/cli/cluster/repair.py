@@ -120,9 +120,8 @@ def _restore(given: Invocation) -> None:
             )
             for warning in (*warnings, *backup.warnings):
                 put_line(printable(warning))
-            if excess := quota_warning(
-                restored.size, Quota(config.member.quota_backend_bytes).limit_bytes, "its quota"
-            ):
+            quota = Quota(config.member.quota_backend_bytes)
+            if excess := quota_warning(restored.size, quota.limit_bytes, "its quota"):
                 put_line(f"Warning: {excess}.")
             _confirm(given, name)
             replaced = predecessor_on(survey, backup.cluster, own_ids).cluster_ids
