@@ -279,7 +279,7 @@ def test_an_alarm_has_advice_and_can_be_disarmed(server: Server, open_page: Call
         member = client.maintenance.Status(pb.StatusRequest()).header.member_id
         client.maintenance.Alarm(pb.AlarmRequest(action="ACTIVATE", memberID=member, alarm="NOSPACE"))
     notice = page.get_by_role("article").filter(has_text="has no space left")
-    expect(notice).to_contain_text("compact history, defragment each member")
+    expect(notice).to_contain_text("Delete unneeded keys and compact history")
     notice.get_by_role("button", name="Disarm").click()
     page.get_by_role("dialog").get_by_role("button", name="Disarm").click()
     expect(notice).to_have_count(0)
