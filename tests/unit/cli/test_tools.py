@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import subprocess
+import sys
 from contextlib import closing
 from typing import TYPE_CHECKING
 
@@ -124,6 +125,14 @@ def test_invalid_arguments_are_rejected(arguments: list[str], text: str) -> None
 def test_every_tool_is_known_by_its_name() -> None:
     """The command line knows the names without importing the tools."""
     assert TOOLS.keys() == TOOL_NAMES
+    assert all(tool.name == name for name, tool in TOOLS.items())
+
+
+def test_a_tool_imports_no_other_tool() -> None:
+    """Users wait for the imports, and `actcd cluster` alone needs 300 more modules than a restore."""
+    code = "import sys; from actcd.cli.tools.programs import TOOLS; TOOLS['snapshot']; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
+    assert not {"asyncio", "actcd.cli.cluster", "actcd.cli.cert", "actcd.cli.tools.dev"} & set(loaded)
 
 
 @pytest.mark.parametrize("name", list(TOOLS))
