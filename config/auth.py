@@ -71,7 +71,7 @@ def parse_token_options(text: str) -> TokenOptions:
     try:
         ttl_s = parse_duration_s(options["ttl"]) if options.get("ttl") else JWT_TTL_S
     except BadValue as error:
-        raise BadValue(INVALID_OPTIONS) from error
+        raise BadValue(f"{INVALID_OPTIONS}: ttl: {error}") from error
     return TokenOptions(
         kind,
         options["sign-method"],

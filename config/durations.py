@@ -10,6 +10,7 @@ import re
 from actcd.config.errors import BadValue
 
 NANOSECONDS_PER_S = 1_000_000_000
+EXPECTED_DURATION = "expected a number with the unit ms, s, m or h, such as 500ms, 1m30s or 24h for a day"
 _NANOSECONDS_MAX = 2**63 - 1
 _UNITS_NS = {
     "ns": 1,
@@ -21,18 +22,18 @@ _UNITS_NS = {
     "m": 60 * NANOSECONDS_PER_S,
     "h": 3600 * NANOSECONDS_PER_S,
 }
-_PART = re.compile(r"(\d+\.?\d*|\.\d+)(ns|us|µs|\u03bcs|ms|s|m|h)", re.ASCII)
+_PART = re.compile(r"(\d{1,500}(?:\.\d{0,500})?|\.\d{1,500})(ns|us|µs|\u03bcs|ms|s|m|h)", re.ASCII)
 
 
 def parse_duration_s(text: str) -> float:
-    """Parse a duration; raise BadValue with the text of Go's flag package."""
+    """Parse a duration; raise BadValue, which begins with the text of Go's flag package."""
     return to_seconds(_parse_nanoseconds(text))
 
 
 def to_seconds(nanoseconds: int) -> float:
     """Convert *nanoseconds* to seconds; raise BadValue if they exceed Go's Duration."""
     if abs(nanoseconds) > _NANOSECONDS_MAX:
-        raise BadValue("value out of range")
+        raise BadValue("value out of range: the longest duration is 2562047h")
     return nanoseconds / NANOSECONDS_PER_S
 
 
@@ -61,14 +62,12 @@ def _parse_nanoseconds(text: str) -> int:
     if body == "0":
         return 0
     total = position = 0
-    for part in _PART.finditer(body):
-        if part.start() != position:
-            break
+    while part := _PART.match(body, position):
         whole, _, rest = part[1].partition(".")
         total += int(whole + rest) * _UNITS_NS[part[2]] // 10 ** len(rest)
         position = part.end()
     if not body or position != len(body) or total > _NANOSECONDS_MAX:
-        raise BadValue("parse error")
+        raise BadValue(f"parse error: {EXPECTED_DURATION}")
     return -total if text.startswith("-") else total
 
 

@@ -36,6 +36,8 @@ class ExtensionEntry(NamedTuple):
     guard: GuardPolicy = GuardPolicy()
     folder: str = ""
     """The folder of the configuration file. A module that is not installed is looked for there."""
+    working_dir: str = ""
+    """The folder in which the relative paths of built-in extensions are resolved."""
 
 
 def read_extensions(value: object) -> tuple[ExtensionEntry, ...]:

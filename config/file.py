@@ -38,6 +38,8 @@ class FileValues(NamedTuple):
     by_name: Mapping[str, object]
     faults: tuple[Fault, ...] = ()
     notes: tuple[ConfigWarning, ...] = ()
+    valueless: tuple[str, ...] = ()
+    """Settings whose keys have no value, which means the default."""
 
 
 def read_file(text: str) -> FileValues:
@@ -55,12 +57,14 @@ def read_file(text: str) -> FileValues:
     by_name: dict[str, object] = {}
     faults: list[Fault] = []
     _walk(root, (), by_name, faults, notes)
+    valueless = tuple(name for name, value in by_name.items() if value is None)
+    by_name = {name: value for name, value in by_name.items() if value is not None}
     unknown = [str(note.fields["key"]) for note in notes if note.text == UNKNOWN_KEY]
     documents = list(nodes_of(text))
     faults += lost_settings(documents, unknown)
     if ROOT_PASSWORD_FILE not in by_name:
         faults += lost_root_password(unknown, 0.66)
-    return FileValues(by_name, tuple(faults), (*notes, *doubtful_values(next(iter(documents), None))))
+    return FileValues(by_name, tuple(faults), (*notes, *doubtful_values(next(iter(documents), None))), valueless)
 
 
 def with_lines(faults: tuple[Fault, ...], text: str) -> tuple[Fault, ...]:
@@ -125,8 +129,8 @@ def _walk(
             elif value is not None:
                 faults.append(Fault(dotted, None, f"invalid {dotted}: it must hold keys and values"))
         elif path in _NAME_BY_PATH:
-            if value is not None:
-                by_name[_NAME_BY_PATH[path]] = value
+            name = _NAME_BY_PATH[path]
+            by_name[name] = by_name.get(name) if value is None else value
         elif dotted in RETIRED_FILE_KEYS:
             if value is not None:
                 by_name[dotted] = value

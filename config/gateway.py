@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from actcd.config.setting import flag
-from actcd.config.value_types import DURATION_S, SWITCH, TEXT
+from actcd.config.value_types import DURATION_S, READ_PATH, SWITCH, TEXT
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -32,7 +32,7 @@ class GatewayFlags:
         "Whether to use members from DNS without verifying their certificates.", SWITCH, False
     )
     trusted_ca_file: str = flag(
-        "CA certificate that verifies members from DNS; if empty, the system's CA certificates.", TEXT, ""
+        "CA certificate that verifies members from DNS; if empty, the system's CA certificates.", READ_PATH, ""
     )
 
     def refusals(self) -> Iterator[str]:

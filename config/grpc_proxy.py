@@ -9,7 +9,18 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from actcd.config.setting import flag
-from actcd.config.value_types import DURATION_S, SIGNED, SWITCH, TEXT, UNSIGNED, UNSIGNED_32, choice
+from actcd.config.value_types import (
+    DURATION_S,
+    PREFIX,
+    READ_PATH,
+    SIGNED,
+    SWITCH,
+    TEXT,
+    UNSIGNED,
+    UNSIGNED_32,
+    WRITTEN_PATH,
+    choice,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -39,10 +50,10 @@ class ProxyFlags:
         TEXT,
         "127.0.0.1:23790",
     )
-    resolver_prefix: str = flag("Key prefix under which proxies register themselves and find each other.", TEXT, "")
+    resolver_prefix: str = flag("Key prefix under which proxies register themselves and find each other.", PREFIX, "")
     resolver_ttl: int = flag("Seconds after which the registration of a stopped proxy expires.", SIGNED, 0)
-    namespace: str = flag("Prefix that the proxy adds to all keys of its clients.", TEXT, "")
-    data_dir: str = flag("Directory of the certificates that --auto-tls generates.", TEXT, "default.proxy")
+    namespace: str = flag("Prefix that the proxy adds to all keys of its clients.", PREFIX, "")
+    data_dir: str = flag("Directory of the certificates that --auto-tls generates.", WRITTEN_PATH, "default.proxy")
     enable_pprof: bool = flag("Whether to show profiles below /debug/pprof/.", SWITCH, False)
     max_send_bytes: int = flag("Maximum size of a message to a member, in bytes; 0 for no limit.", SIGNED, 1_572_864)
     max_recv_bytes: int = flag("Maximum size of a message from a member, in bytes; 0 for no limit.", SIGNED, INT32_MAX)
@@ -55,16 +66,18 @@ class ProxyFlags:
     grpc_keepalive_interval: float = flag("Interval of pings to clients; 0 for never.", DURATION_S, 7200.0)
     grpc_keepalive_timeout: float = flag("Timeout of a ping to a client; 0 for none.", DURATION_S, 20.0)
     max_concurrent_streams: int = flag("Maximum number of concurrent calls on one connection.", UNSIGNED_32, UINT32_MAX)
-    cert: str = flag("Client certificate for connections to the members.", TEXT, "")
-    key: str = flag("Key of that certificate.", TEXT, "")
-    cacert: str = flag("CA certificate that verifies the members.", TEXT, "")
+    cert: str = flag("Client certificate for connections to the members.", READ_PATH, "")
+    key: str = flag("Key of that certificate.", READ_PATH, "")
+    cacert: str = flag("CA certificate that verifies the members.", READ_PATH, "")
     insecure_skip_tls_verify: bool = flag(
         "Whether to accept any certificate of the members; for tests only.", SWITCH, False
     )
-    cert_file: str = flag("Server certificate for clients.", TEXT, "")
-    key_file: str = flag("Key of that certificate.", TEXT, "")
-    trusted_ca_file: str = flag("CA certificate that verifies clients, who then must have a certificate.", TEXT, "")
-    client_crl_file: str = flag("Certificate revocation list for clients.", TEXT, "")
+    cert_file: str = flag("Server certificate for clients.", READ_PATH, "")
+    key_file: str = flag("Key of that certificate.", READ_PATH, "")
+    trusted_ca_file: str = flag(
+        "CA certificate that verifies clients, who then must have a certificate.", READ_PATH, ""
+    )
+    client_crl_file: str = flag("Certificate revocation list for clients.", READ_PATH, "")
     listen_cipher_suites: str = flag("Cipher suites for clients, separated by commas.", TEXT, "", adds_up=True)
     auto_tls: bool = flag("Whether to generate a server certificate.", SWITCH, False)
     self_signed_cert_validity: int = flag("Validity of the generated certificate, in years.", UNSIGNED, 1)
@@ -77,7 +90,7 @@ class ProxyFlags:
     )
     experimental_leasing_prefix: str = flag(
         "Key prefix for leasing: the proxy owns keys that are read through it, and answers further reads itself.",
-        TEXT,
+        PREFIX,
         "",
     )
     experimental_enable_grpc_logging: bool = flag("Whether to log every call.", SWITCH, False)

@@ -9,6 +9,7 @@ from typing import Final
 from actcd.config.config_warnings import nearest
 from actcd.config.errors import BadValue
 from actcd.core.usage.limits import ADDRESS, PREFIX, USER, Limit
+from actcd.inputs.slips import CURLY_QUOTES
 
 LIMITS_MAX: Final = 1000
 REPORT_ONLY: Final = "report-only"
@@ -19,7 +20,6 @@ AMOUNTS: Final = {PREFIX: ("keys", "bytes"), USER: _RATES, ADDRESS: _RATES}
 LIMIT_KEYS: Final = frozenset((*AMOUNTS, *AMOUNTS[PREFIX], *_RATES, HISTORY_BYTES, REPORT_ONLY))
 
 _SIZE: Final = re.compile(r"(\d{1,19}(?:\.\d{1,9})?)\s*(?:([kmgt])(i?))?b?", re.IGNORECASE)
-_CURLY_QUOTES: Final = tuple("\u201c\u201d\u201e\u2018\u2019")
 _RATE_MIN: Final = 0.001
 
 
@@ -88,7 +88,7 @@ def _subject(kind: str, value: object) -> bytes:
         raise BadValue(f"{kind} must be a text (put it into quotes), not {value!r}", (kind,))
     if kind != ADDRESS and value.endswith("*"):
         raise BadValue(f"{kind} {value} ends with *, but limits have no wildcards", (kind,))
-    if value.startswith(_CURLY_QUOTES):
+    if value.startswith(CURLY_QUOTES):
         raise BadValue(f"{kind} {value} has curly quotes; replace them by straight ones", (kind,))
     if value != value.strip("\N{NO-BREAK SPACE}"):
         raise BadValue(f"{kind} has a no-break space, U+00A0; remove it", (kind,))

@@ -2,7 +2,7 @@
 
 This module defines the precedence: a file replaces flags and variables, and a flag excludes its variable.  It reads the
 values, checks them and derives defaults.  Settings are declared in schema.py; rules between settings are in
-validation.py.  Files and network are accessed only through SystemInfo.
+validation.py.  The network and the contents of files are accessed only through SystemInfo.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from actcd.config.durations import format_duration
 from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, BadValue, ConfigError, Fault
 from actcd.config.file import read_file, with_lines
 from actcd.config.flags import CONFIG_FILE_FLAG, VERSION_FLAG, FlagValues, read_variables, variable_of
+from actcd.config.protections import lost_protections
 from actcd.config.schema import (
     BY_NAME,
     DECLARED,
@@ -29,9 +30,11 @@ from actcd.config.schema import (
     Config,
 )
 from actcd.config.seats import EXCLUDED, seated
-from actcd.config.slips import ROOT_PASSWORD_FILE
+from actcd.config.slips import ROOT_PASSWORD_FILE, doubtful_value
+from actcd.config.typed import read_setting
 from actcd.config.urls import InitialMember, Url, parse_url
 from actcd.config.validation import validate, warnings
+from actcd.inputs.kinds import Input, read_input
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -61,6 +64,8 @@ class SystemInfo(NamedTuple):
     """Returns the entry of `members` that the member in a data directory had last; empty without one."""
     container: Container | None = None
     """None outside actcd's image."""
+    working_dir: Callable[[], str] = str
+    """Returns the folder in which relative paths are resolved; empty to leave them relative."""
 
 
 class Loaded(NamedTuple):
@@ -90,7 +95,9 @@ def file_path(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo
     """Return the path of the configuration file; empty without one."""
     container = machine.container
     default = bitnami.CONFIG_FILE if container and container.exists(bitnami.CONFIG_FILE) else ""
-    return flags.by_name.get(CONFIG_FILE_FLAG) or environ.get(variable_of(CONFIG_FILE_FLAG)) or default
+    typed = flags.by_name.get(CONFIG_FILE_FLAG) or environ.get(variable_of(CONFIG_FILE_FLAG)) or default
+    path: str = read_input(Input.READ_PATH, typed)[0]
+    return path
 
 
 def load(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> Loaded:
@@ -126,7 +133,9 @@ def _load(path: str, flags: FlagValues, environ: Mapping[str, str], machine: Sys
     given |= {name: SettingValue(SettingSource.FLAG, f"--{name}", text) for name, text in flags.by_name.items()}
     given = {name: each for name, each in given.items() if name not in {VERSION_FLAG, CONFIG_FILE_FLAG}}
     given |= _image_defaults(given, machine, SettingSource.VARIABLE)
-    return _finish(given, machine, flags.faults + variables.faults, variables.notes)
+    valueless = {name: variable_of(name) for name in BY_NAME if environ.get(variable_of(name)) == ""}
+    valueless |= {name: f"--{name}" for name, text in flags.by_name.items() if not text}
+    return _finish(given, valueless, machine, flags.faults + variables.faults, variables.notes)
 
 
 def load_file(path: str, machine: SystemInfo) -> Loaded:
@@ -150,11 +159,13 @@ def _file_loaded(path: str, machine: SystemInfo, faults: tuple[Fault, ...]) -> L
         for name, value in values.by_name.items()
     }
     given |= _image_defaults(given, machine, SettingSource.FILE)
+    valueless = {name: BY_NAME[name].setting.file_key for name in values.valueless}
     try:
-        config, notes = _finish(given, machine, faults + values.faults, values.notes)
+        config, notes = _finish(given, valueless, machine, faults + values.faults, values.notes)
     except ConfigError as error:
         raise ConfigError(with_lines(error.faults, text)) from None
-    entries = tuple(entry._replace(folder=str(PurePath(path).parent)) for entry in config.own.extensions)
+    folder, working_dir = str(PurePath(path).parent), machine.working_dir()
+    entries = tuple(entry._replace(folder=folder, working_dir=working_dir) for entry in config.own.extensions)
     return Loaded(config._replace(own=config.own._replace(extensions=entries)), notes)
 
 
@@ -169,9 +180,13 @@ def _image_defaults(
 
 
 def _finish(
-    given: dict[str, SettingValue], machine: SystemInfo, faults: Iterable[Fault], notes: Iterable[ConfigWarning]
+    given: dict[str, SettingValue],
+    valueless: Mapping[str, str],
+    machine: SystemInfo,
+    faults: Iterable[Fault],
+    notes: Iterable[ConfigWarning],
 ) -> Loaded:
-    all_faults, all_notes = list(faults), list(notes)
+    all_faults, all_notes, working_dir = list(faults), list(notes), machine.working_dir()
     _replace_retired(given, all_faults, all_notes)
     values: dict[str, Any] = {}
     unreadable: set[str] = set()
@@ -181,12 +196,14 @@ def _finish(
         if each.value == "" and (setting.kind.empty_is_unset if in_file else setting.kind.empty_flag_is_unset):
             continue
         try:
-            values[name] = value = _read(setting, each)
+            value = _read(setting, each)
         except BadValue as error:
             all_faults.append(_unreadable(setting, each, str(error))._replace(inside=error.inside))
             unreadable.add(name)
             continue
         all_faults.extend(_value_faults(setting, each, value))
+        values[name], doubts = read_setting(setting.kind, value, working_dir)
+        all_notes += [doubtful_value(key=each.key, reason=doubt) for doubt in doubts]
         if setting.note is not None and (value != setting.default or (setting.deprecated and not in_file)):
             all_notes.append(ConfigWarning("warning", setting.note, {"key": each.key}))
     if values.get("members"):
@@ -200,7 +217,8 @@ def _finish(
     all_faults.extend(validate(config, explicit, unreadable))
     if all_faults:
         raise ConfigError(tuple(all_faults))
-    return Loaded(config, (*all_notes, *warnings(config)))
+    unset = {name: key for name, key in valueless.items() if name not in given or given[name].value == ""}
+    return Loaded(config, (*all_notes, *lost_protections(config, unset), *warnings(config)))
 
 
 def _replace_retired(given: dict[str, SettingValue], faults: list[Fault], notes: list[ConfigWarning]) -> None:
@@ -280,6 +298,7 @@ def _derive(config: Config, machine: SystemInfo, notes: list[ConfigWarning]) -> 
     if not data_dir:
         data_dir = f"{name}.etcd"
         notes.append(ConfigWarning("warning", "data-dir is not set, so the default is used", {"data_dir": data_dir}))
+        data_dir = str(PurePath(machine.working_dir(), data_dir))
     member = member._replace(data_dir=data_dir, wal_dir=member.wal_dir or f"{data_dir}/member/wal")
     peer_urls = _advertised(
         clustering.initial_advertise_peer_urls, DEFAULT_PEER_URLS, member.listen_peer_urls, machine, notes

@@ -22,17 +22,21 @@ from actcd.config.value_types import (
     LIMITS,
     LIST,
     LOG_LEVEL,
+    LOG_OUTPUTS,
     OPTIONAL_URLS,
     PROXY,
+    READ_PATH,
     SEATS,
     SECRET,
     SIGNED,
     SWITCH,
     TEXT,
+    TOKEN_OPTIONS,
     UNSIGNED,
     UNSIGNED_32,
     URLS,
     V2_DEPRECATION,
+    WRITTEN_PATH,
     choice,
 )
 from actcd.core.secret import Secret
@@ -57,9 +61,9 @@ class MemberSettings(NamedTuple):
     """Member."""
 
     name: str = setting("name", TEXT, DEFAULT_NAME, "Human-readable name of this member.")
-    data_dir: str = setting("data-dir", TEXT, "", "Path to the data directory.", shown_default="${name}.etcd")
+    data_dir: str = setting("data-dir", WRITTEN_PATH, "", "Path to the data directory.", shown_default="${name}.etcd")
     wal_dir: str = setting(
-        "wal-dir", TEXT, "", "Path to a separate WAL directory; if empty, member/wal in the data directory."
+        "wal-dir", WRITTEN_PATH, "", "Path to a separate WAL directory; if empty, member/wal in the data directory."
     )
     snapshot_count: int = setting(
         "snapshot-count",
@@ -361,21 +365,21 @@ class Clustering(NamedTuple):
     )
     discovery_cert: str = setting(
         "discovery-cert",
-        TEXT,
+        READ_PATH,
         "",
         "Client certificate for the discovery service.",
         file="discovery-config.client.secure.cert",
     )
     discovery_key: str = setting(
         "discovery-key",
-        TEXT,
+        READ_PATH,
         "",
         "Key of that certificate.",
         file="discovery-config.client.secure.key",
     )
     discovery_cacert: str = setting(
         "discovery-cacert",
-        TEXT,
+        READ_PATH,
         "",
         "CA certificate that verifies the discovery service.",
         file="discovery-config.client.secure.cacert",
@@ -447,14 +451,14 @@ class Security(NamedTuple):
 
     cert_file: str = setting(
         "cert-file",
-        TEXT,
+        READ_PATH,
         "",
         "Server certificate for client connections.",
         file="client-transport-security.cert-file",
     )
     key_file: str = setting(
         "key-file",
-        TEXT,
+        READ_PATH,
         "",
         "Key of that certificate.",
         file="client-transport-security.key-file",
@@ -468,7 +472,7 @@ class Security(NamedTuple):
     )
     client_cert_file: str = setting(
         "client-cert-file",
-        TEXT,
+        READ_PATH,
         "",
         "Accepted for compatibility with etcd, whose gateway connects to its own client URLs; actcd's does not.",
         file="client-transport-security.client-cert-file",
@@ -476,14 +480,14 @@ class Security(NamedTuple):
     )
     client_key_file: str = setting(
         "client-key-file",
-        TEXT,
+        READ_PATH,
         "",
         "Key of that certificate.",
         file="client-transport-security.client-key-file",
     )
     client_crl_file: str = setting(
         "client-crl-file",
-        TEXT,
+        READ_PATH,
         "",
         "Certificate revocation list for clients.",
         file="client-transport-security.crl-file",
@@ -513,7 +517,7 @@ class Security(NamedTuple):
     )
     trusted_ca_file: str = setting(
         "trusted-ca-file",
-        TEXT,
+        READ_PATH,
         "",
         "CA certificate that verifies clients, who then must have a certificate.",
         file="client-transport-security.trusted-ca-file",
@@ -527,14 +531,14 @@ class Security(NamedTuple):
     )
     peer_cert_file: str = setting(
         "peer-cert-file",
-        TEXT,
+        READ_PATH,
         "",
         "Server certificate for peer connections.",
         file="peer-transport-security.cert-file",
     )
     peer_key_file: str = setting(
         "peer-key-file",
-        TEXT,
+        READ_PATH,
         "",
         "Key of that certificate.",
         file="peer-transport-security.key-file",
@@ -548,21 +552,21 @@ class Security(NamedTuple):
     )
     peer_client_cert_file: str = setting(
         "peer-client-cert-file",
-        TEXT,
+        READ_PATH,
         "",
         "Client certificate for connections to peers; if empty, peer-cert-file.",
         file="peer-transport-security.client-cert-file",
     )
     peer_client_key_file: str = setting(
         "peer-client-key-file",
-        TEXT,
+        READ_PATH,
         "",
         "Key of that certificate.",
         file="peer-transport-security.client-key-file",
     )
     peer_trusted_ca_file: str = setting(
         "peer-trusted-ca-file",
-        TEXT,
+        READ_PATH,
         "",
         "CA certificate that verifies peers.",
         file="peer-transport-security.trusted-ca-file",
@@ -589,7 +593,11 @@ class Security(NamedTuple):
         file="peer-transport-security.auto-tls",
     )
     peer_crl_file: str = setting(
-        "peer-crl-file", TEXT, "", "Certificate revocation list for peers.", file="peer-transport-security.crl-file"
+        "peer-crl-file",
+        READ_PATH,
+        "",
+        "Certificate revocation list for peers.",
+        file="peer-transport-security.crl-file",
     )
     peer_skip_client_san_verification: bool = setting(
         "peer-skip-client-san-verification",
@@ -641,7 +649,7 @@ class Auth(NamedTuple):
 
     auth_token: str = setting(
         "auth-token",
-        TEXT,
+        TOKEN_OPTIONS,
         "simple",
         "Type of auth tokens and its options: simple or jwt.",
         check=checks.known_token_options,
@@ -681,7 +689,7 @@ class Logging(NamedTuple):
     )
     log_outputs: tuple[str, ...] = setting(
         "log-outputs",
-        LIST,
+        LOG_OUTPUTS,
         ("default",),
         "Where the log goes: default and stderr, stdout, systemd/journal, and paths of files.",
         check=checks.usable_outputs,
@@ -856,7 +864,7 @@ class ActcdOptions(NamedTuple):
     )
     initial_root_password_file: str = setting(
         "initial-root-password-file",
-        TEXT,
+        READ_PATH,
         "",
         "File with a password for the user root. The member serves clients only once authentication is on, and turns it"
         " on itself. An existing root keeps its password.",

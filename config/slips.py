@@ -10,6 +10,7 @@ import yaml
 from actcd.config.config_warnings import ConfigWarning, nearest
 from actcd.config.errors import Fault
 from actcd.config.go_yaml import repeated_keys
+from actcd.inputs.slips import prefix_doubt
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -30,6 +31,9 @@ def doubtful_values(root: yaml.Node | None) -> Iterator[ConfigWarning]:
     for key, node in _nodes(root, ""):
         if isinstance(node, yaml.ScalarNode) and (reason := _reason(key, node.value)):
             yield doubtful_value(key=key, line=node.start_mark.line + 1, reason=reason)
+        if key.replace("_", "-") == "extensions.options.encrypt-to" and node.value == []:
+            reason = "it has no key, so nothing is encrypted; give it one, or remove it"
+            yield doubtful_value(key=key, line=node.start_mark.line + 1, reason=reason)
         if key == "extensions.options":
             yield from (doubtful_value(key=key, line=line, reason=reason) for line, reason in misread_parts(node))
 
@@ -39,12 +43,21 @@ def misread_parts(root: yaml.Node | None) -> Iterator[tuple[int, str]]:
     for key, node in _nodes(root, ""):
         for name in repeated_keys(node):
             yield name.start_mark.line + 1, f"{name.value} is given twice, and only the last one counts"
-        is_choice = key.rpartition(".")[2] in {"enum", "const"}
-        if is_choice and node.tag.endswith(":bool") and node.value.lower() not in {"true", "false"}:
-            yield (
-                node.start_mark.line + 1,
-                f"YAML reads {node.value} as a boolean: put it in quotes, or write true or false",
-            )
+        if isinstance(node, yaml.ScalarNode) and (reason := _misread_scalar(node, key.split("."))):
+            yield node.start_mark.line + 1, reason
+
+
+def _misread_scalar(node: yaml.ScalarNode, keys: list[str]) -> str:
+    text, is_number = node.value, node.tag.endswith((":int", ":float"))
+    if is_number and ":" in text:
+        return f"YAML reads {text} as a number in base 60: put it in quotes"
+    if {"enum", "const"}.isdisjoint(keys):
+        return ""  # where a number is expected, 0700 can be meant as one
+    if is_number and re.match(r"[-+]?0[\dbox]|.*_", text):
+        return f"YAML reads {text} as a number with other digits: put it in quotes, or write it as in JSON"
+    if node.tag.endswith(":bool") and text.lower() not in {"true", "false"}:
+        return f"YAML reads {text} as a boolean: put it in quotes, or write true or false"
+    return ""
 
 
 def _nodes(node: yaml.Node | None, key: str) -> Iterator[tuple[str, yaml.Node]]:
@@ -64,8 +77,8 @@ def _reason(key: str, value: str) -> str:
         return "the dot is a decimal point; write thousands without a separator"
     if found := _INVISIBLE.search(value):
         return f"it has a no-break space or an invisible character, U+{ord(found[0]):04X}"
-    if key in {"limits.prefix", "limits.user"} and "*" in value:
-        return "limits have no wildcards, so * matches only itself"
+    if key in {"limits.prefix", "limits.user"}:
+        return "limits have no wildcards, so * matches only itself" if "*" in value else prefix_doubt(value)
     return ""
 
 

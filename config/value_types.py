@@ -17,7 +17,9 @@ from actcd.config.feature_gates import GateSwitch, format_gates, parse_gates
 from actcd.config.limits import read_limits, write_limits
 from actcd.config.seats import read_seats
 from actcd.config.urls import InitialMember, Url, parse_initial_cluster, parse_urls
+from actcd.config.whole_numbers import DIGITS_MAX, expected_number
 from actcd.core.secret import Secret
+from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -49,6 +51,8 @@ class ValueType(NamedTuple, Generic[T]):
     is_text_in_etcd: bool = False
     """Whether etcd accepts any text when it parses the flag, and rejects it only on use.  This decides the exit
     code."""
+    input: Input = Input.TEXT
+    """Selects the reader that the parsed value goes through."""
 
 
 def _describe(value: object) -> str:
@@ -104,25 +108,27 @@ def _duration_of(value: object) -> float:
 
 
 def _number(name: str, least: int, most: int) -> ValueType[int]:
+    expected = expected_number(least, most)
+
     def within(number: int) -> int:
         if number < 0 <= least:
-            raise BadValue("parse error")  # Go's parser for unsigned numbers accepts no sign
+            raise BadValue(f"parse error: {expected}")  # Go's parser for unsigned numbers accepts no sign
         if not least <= number <= most:
-            raise BadValue("value out of range")
+            raise BadValue(f"value out of range: {expected}")
         return number
 
     def from_text(text: str) -> int:
-        if not _NUMBER.fullmatch(text):
-            raise BadValue("parse error")
+        if len(text) > DIGITS_MAX or not _NUMBER.fullmatch(text):
+            raise BadValue(f"parse error: {expected}")
         octal = re.fullmatch(r"[+-]?0[0-7_]+", text)
         return within(int(text, 8 if octal else 0))
 
     def from_file(value: object) -> int:
         if isinstance(value, bool) or not isinstance(value, int):
-            raise BadValue(f"expected a whole number, found {_describe(value)}")
+            raise BadValue(f"{expected}, found {_describe(value)}")
         return within(value)
 
-    return ValueType(name, from_text, from_file, str, lambda number: number)
+    return ValueType(name, from_text, from_file, str, lambda number: number, input=Input.NUMBER)
 
 
 def choice(*options: str, rule: str = 'must be one of {options}, not "{value}"') -> ValueType[str]:
@@ -182,12 +188,19 @@ PROXY: ValueType[str] = ValueType("off|readonly|on", _PROXY_WORDS.from_text, _pr
 _LEVELS = choice("3.5", "3.6", "3.7")
 LEVEL: ValueType[str] = ValueType("3.5|3.6|3.7", _LEVELS.from_text, _level_of, str, str, empty_is_unset=True)
 TEXT: ValueType[str] = ValueType("text", str, _text_of, str, str)
-SECRET: ValueType[Secret] = ValueType("text", Secret, lambda value: Secret(_text_of(value)), str, str)
+WRITTEN_PATH: ValueType[str] = TEXT._replace(input=Input.WRITTEN_PATH)
+READ_PATH: ValueType[str] = TEXT._replace(input=Input.READ_PATH)
+PREFIX: ValueType[str] = TEXT._replace(input=Input.PREFIX)
+SECRET: ValueType[Secret] = ValueType(
+    "text", Secret, lambda value: Secret(_text_of(value)), str, str, input=Input.PASSWORD
+)
 SWITCH: ValueType[bool] = ValueType("boolean", parse_bool, _bool_of, lambda on: str(on).lower(), bool, is_switch=True)
 SIGNED: ValueType[int] = _number("integer", -(2**63), 2**63 - 1)
 UNSIGNED: ValueType[int] = _number("unsigned integer", 0, 2**64 - 1)
 UNSIGNED_32: ValueType[int] = _number("unsigned integer", 0, 2**32 - 1)
-DURATION_S: ValueType[float] = ValueType("duration", parse_duration_s, _duration_of, format_duration, to_nanoseconds)
+DURATION_S: ValueType[float] = ValueType(
+    "duration", parse_duration_s, _duration_of, format_duration, to_nanoseconds, input=Input.DURATION
+)
 URLS: ValueType[tuple[Url, ...]] = ValueType(
     "URLs",
     parse_urls,
@@ -229,6 +242,9 @@ ALLOWED: ValueType[tuple[str, ...]] = ValueType(
 """Comma-separated in flags and in the file, which may also have a list; empty allows everything."""
 LIST: ValueType[tuple[str, ...]] = ValueType("list", _split, _texts_of, ",".join, list)
 """Comma-separated in a flag, a YAML list in the file."""
+LOG_OUTPUTS: ValueType[tuple[str, ...]] = LIST._replace(input=Input.WRITTEN_PATH)
+"""Has paths among other words, and so does TOKEN_OPTIONS. typed.py finds them."""
+TOKEN_OPTIONS: ValueType[str] = TEXT._replace(input=Input.READ_PATH)
 GATES: ValueType[tuple[GateSwitch, ...]] = ValueType(
     "feature gates", parse_gates, lambda value: parse_gates(_text_of(value)), format_gates, format_gates
 )

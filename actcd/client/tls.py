@@ -10,9 +10,9 @@ import os
 import ssl
 import sys
 from importlib.util import find_spec
-from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.inputs.files import read_utf8
 from actcd.net.tls.internals import StandardContext
 from actcd.net.tls.pem import CERTIFICATE, Pair, blocks
 from actcd.net.tls.session import SessionContext, allow_short_keys
@@ -86,7 +86,7 @@ def _content(source: Pem | None) -> bytes | None:
 
 def _read(source: Pem) -> bytes:
     content = _content(source)
-    return Path(os.fsdecode(source)).read_bytes() if content is None else content
+    return read_utf8(os.fsdecode(source)) if content is None else content
 
 
 def _name(source: Pem | None) -> str:
@@ -121,7 +121,8 @@ def _read_pair(files: TlsFiles) -> Pair | None:
 
 
 def _unusable(files: TlsFiles, error: Exception) -> ValueError:
-    return ValueError(f"cannot use the certificate {_name(files.cert)} with the key {_name(files.key)}: {error}")
+    key = f"with the key {_name(files.key)}" if files.key else "without a file for its key"
+    return ValueError(f"cannot use the certificate {_name(files.cert)} {key}: {error}")
 
 
 def settled_context() -> ssl.SSLContext:

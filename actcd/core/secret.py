@@ -12,6 +12,7 @@ _RECOGNIZABLE: Final = (
     r"|LS0tLS1CRUdJTi[\w+/=]+"  # PEM in base64, as in a Secret of Kubernetes
     r"|(?:(?<=://)|(?<=:/))[^\s/@:]{0,128}:\S{0,256}(?=@)"  # user and password of a URL
     r"|(?<=[?&]sig=)[\w%+/=-]+"  # a shared access signature of Azure
+    r"|whsec_[\w+/=]{16,}"  # the secret of a webhook
     r"|(?<=priv-key=)[\w+/-]+=+"  # a key in base64 within auth-token
 )
 _HIDDEN_FLAGS: Final = r"--?discovery(-password|-user|-token)?"

@@ -18,7 +18,6 @@ from abc import ABC, abstractmethod
 from concurrent.futures import Future
 from contextlib import ExitStack, suppress
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
 from actcd.actors.extensions.directory import Directory
@@ -26,7 +25,7 @@ from actcd.config.errors import ConfigError, Fault
 from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.load import load_file
 from actcd.daemon.at_exit import AtExit
-from actcd.daemon.embedded_settings import actor_classes, plain_settings, with_absolute_paths
+from actcd.daemon.embedded_settings import absolute_path, actor_classes, plain_settings, with_absolute_paths
 from actcd.daemon.logging.logger import make_logger
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.rlimit import raise_limit_to
@@ -34,11 +33,13 @@ from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE
 from actcd.daemon.server import REFUSALS, StartError, launch
 from actcd.daemon.temporary_folder import TemporaryFolder
 from actcd.daemon.wiring.extension_loader import find_extensions
+from actcd.inputs.paths import working_folder
 from actcd.net.ports import check_port, reserve_port
 from actcd.waiting import wait_for_event, wait_interruptibly
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
+    from pathlib import Path
     from types import TracebackType
 
     import pykka
@@ -159,7 +160,8 @@ class Node(ManagedServer):
         if data_dir is None:  # the start creates it: Ctrl+C may come before the caller can close the node
             self._temporary = TemporaryFolder()
             data_dir = self._temporary.path
-        self.data_dir = Path(data_dir).absolute()
+        self.data_dir = absolute_path(data_dir)
+        self._working_dir = working_folder()
         self._settings = with_absolute_paths(settings or {}) | ({"extensions": list(extensions)} if extensions else {})
         self.peer_url = f"http://127.0.0.1:{self.peer_port}"
         """URL for other members: that of the node, or of a proxy in front of it."""
@@ -200,7 +202,10 @@ class Node(ManagedServer):
     def config(self) -> Config:
         """Return its configuration.  Raises ConfigError."""
         values = self.settings()
-        loaded = load_file("settings", THIS_MACHINE._replace(read_text=lambda _path: json.dumps(values)))
+        machine = THIS_MACHINE._replace(
+            read_text=lambda _path: json.dumps(values), working_dir=lambda: self._working_dir
+        )
+        loaded = load_file("settings", machine)
         # Unknown settings are ignored in a file, but are errors in a program.
         in_vain = [note.fields for note in loaded.notes if note.text in {UNKNOWN_KEY, NOT_FOR_FILES}]
         if in_vain:

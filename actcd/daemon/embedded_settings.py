@@ -12,6 +12,7 @@ from typing import Any
 
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.validation import NOT_FILES
+from actcd.inputs.paths import read_path
 
 
 def plain_settings(settings: Mapping[str, object]) -> dict[str, object]:
@@ -39,7 +40,12 @@ def _anchored(key: str, value: object) -> object:
 
 
 def _absolute(value: object) -> object:
-    return Path(os.fsdecode(value)).absolute() if value and isinstance(value, str | os.PathLike) else value
+    return absolute_path(value) if value and isinstance(value, str | os.PathLike) else value
+
+
+def absolute_path(given: str | os.PathLike[str]) -> Path:
+    """Return the path that *given* means in the present working directory."""
+    return Path(read_path(os.fsdecode(given), is_written=True)[0]).absolute()
 
 
 def actor_classes(entries: Any) -> list[type | None]:

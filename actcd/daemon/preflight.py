@@ -7,7 +7,6 @@ checks open no port and take no lock, because the running member holds them.
 from __future__ import annotations
 
 import os
-import stat
 from random import SystemRandom
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -29,6 +28,7 @@ from actcd.daemon.process.tracing import NoTracing, start_tracing
 from actcd.daemon.tls.load import check_files, tls_files
 from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
 from actcd.daemon.wiring.token_provider import new_token_provider
+from actcd.inputs.files import is_pipe
 from actcd.net.tls.context import TlsConfigurationError
 from actcd.services.tokens.provider import JwtKeyError
 
@@ -170,6 +170,4 @@ def _stamp(path: str) -> object:
 
 def _is_stream(path: str) -> bool:
     """Whether *path* can be read only once: a pipe, a terminal, or a descriptor that the process has inherited."""
-    if path.startswith(_INHERITED):
-        return True
-    return (found := _status(path)) is not None and stat.S_ISFIFO(found.st_mode)
+    return path.startswith(_INHERITED) or is_pipe(path)

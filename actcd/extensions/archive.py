@@ -17,10 +17,12 @@ import threading
 from contextlib import suppress
 from dataclasses import dataclass
 from multiprocessing.connection import Connection
-from typing import TYPE_CHECKING, Final, NamedTuple, final
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Final, NamedTuple, final
 
 from pykka import ActorDeadError
 
+from actcd.actors.extensions.option_files import options_working_dir, warn_of_option
 from actcd.archive.buckets.places import read_place
 from actcd.archive.errors import ArchiveError
 from actcd.archive.format.encryption import Recipients
@@ -30,6 +32,8 @@ from actcd.archive.writing.options import BASE_EVERY_S, EVERY_S, Options, Status
 from actcd.archive.writing.source import CALLS
 from actcd.core.metrics import Sample
 from actcd.extension import CallResult, ExtensionActor, StreamEnded, StreamMessage
+from actcd.files.owners import make_folder
+from actcd.inputs.kinds import Input
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -65,13 +69,13 @@ class FromProcess(NamedTuple):
 class ArchiveOptions:
     """Where the archive is, and how often it is written."""
 
-    to: str
+    to: Annotated[str, Input.PLACE]
     """A folder, s3://BUCKET/PREFIX, gs:// or az://. Credentials are taken from the member's environment."""
-    every_s: float = EVERY_S
+    every_s: Annotated[float, Input.DURATION] = EVERY_S
     """Changes reach the archive within this time."""
-    base_every_s: float = BASE_EVERY_S
+    base_every_s: Annotated[float, Input.DURATION] = BASE_EVERY_S
     """Time between copies of the whole store, from which restores start."""
-    work_dir: str = ""
+    work_dir: Annotated[str, Input.WRITTEN_PATH] = ""
     """For temporary files of the size of the store; by default, the system's folder."""
     encrypt_to: tuple[str, ...] = ()
     """Public keys of age, or files with them."""
@@ -103,7 +107,9 @@ class ArchiveOptions:
             place = read_place(self.to)
         except ArchiveError as error:
             raise ValueError(f"to: {error}") from error
-        vars(self).update(to=place.url, warning=place.warning)
+        vars(self).update(to=place.resolved(options_working_dir()), warning=place.warning)
+        if place.warning:
+            warn_of_option(f"the option to: {place.warning}")
         if self.every_s <= 0 or self.base_every_s <= 0:
             raise ValueError("every-s and base-every-s must be more than 0")
         if min(*self.policy, self.restore_bump_revision) < 0:
@@ -160,6 +166,9 @@ class ArchiveActor(ExtensionActor):
         self._failure_count = 0
         if self._options.warning:
             self.node.logger.warning("the place of the archive needs a correction", reason=self._options.warning)
+        if self._options.work_dir:
+            with suppress(OSError):  # only bases need it, and each failed one is reported
+                make_folder(Path(self._options.work_dir), None)
         self._begin()
 
     @override

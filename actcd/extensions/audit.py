@@ -16,11 +16,12 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 from pathlib import Path
-from typing import final
+from typing import Annotated, final
 
 from actcd.extension import ExtensionActor, ObservedCalls
 from actcd.extensions.audit_record import is_wanted, record
 from actcd.extensions.rotating_file import RotatedFile
+from actcd.inputs.kinds import Input
 
 MIB = 1 << 20
 
@@ -29,7 +30,7 @@ MIB = 1 << 20
 class AuditOptions:
     """Where to write the audit log, and which calls it contains."""
 
-    path: str
+    path: Annotated[str, Input.WRITTEN_PATH]
     max_size_mib: int = 100
     """Size at which a file is rotated."""
     max_files: int = 10

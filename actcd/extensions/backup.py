@@ -13,7 +13,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import BinaryIO, final
+from typing import Annotated, BinaryIO, final
 
 from actcd.extension import OK, ExtensionActor, SoftState, StreamEnded, StreamMessage
 from actcd.extensions.backup_files import PART, Backup, backups_in, due_in_s, expendable, file_name, safe
@@ -21,6 +21,7 @@ from actcd.files.owners import make_folder
 from actcd.files.piecewise_delete import delete_in_pieces
 from actcd.files.replace import put_in_place
 from actcd.files.streams import close_durably, create_file
+from actcd.inputs.kinds import Input
 from actcd.override import override
 from actcd.proto.rpc_pb2 import SnapshotResponse
 from actcd.storage.bbolt.pages import BoltError
@@ -38,8 +39,8 @@ class Due:
 class BackupOptions:
     """Where to write backups, how often, and how many to keep."""
 
-    folder: str
-    every_s: float = 3600.0
+    folder: Annotated[str, Input.WRITTEN_PATH]
+    every_s: Annotated[float, Input.DURATION] = 3600.0
     keep_count: int = 24
     """0: no limit."""
     keep_days: float = 0.0

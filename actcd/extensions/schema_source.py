@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
+from contextlib import suppress
 from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -16,6 +17,7 @@ from actcd.config.config_warnings import nearest
 from actcd.config.slips import misread_parts
 from actcd.extension import read_option_file, warn_of_option
 from actcd.extensions.schema_patterns import for_engine
+from actcd.inputs.files import as_utf8
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -77,8 +79,10 @@ def _parsed(path: Path) -> object:
                 warn_of_option(f"{path}: {name} is given twice, and only the last one counts")
         return dict(pairs)
 
-    content = read_option_file(path)
+    content = as_utf8(read_option_file(path))
     if path.suffix.lower() == ".json":
+        return json.loads(content, object_pairs_hook=noting_repeats)
+    with suppress(ValueError):  # YAML accepts most JSON, but no tabs
         return json.loads(content, object_pairs_hook=noting_repeats)
     for line, reason in misread_parts(yaml.compose(content, yaml.SafeLoader)):
         warn_of_option(f"{path}, line {line}: {reason}")

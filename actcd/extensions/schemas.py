@@ -6,11 +6,12 @@ import json
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path  # noqa: TC003 - the types of options are read at run time
-from typing import Any, Final, Literal
+from typing import Annotated, Any, Final, Literal
 
 from actcd.extension import ExtensionActor, Refused, Write, guard
 from actcd.extensions.schema_checks import Checker, schema_fault, validator_of
 from actcd.extensions.schema_source import read_schema
+from actcd.inputs.kinds import Input
 
 IDLE_S: Final = 60.0
 """An unused process ends after this long, so that many schemas need little memory."""
@@ -18,8 +19,8 @@ IDLE_S: Final = 60.0
 
 @dataclass(frozen=True)
 class SchemaOptions:
-    prefix: str
-    schema: dict[str, object] | Path
+    prefix: Annotated[str, Input.PREFIX]
+    schema: Annotated[dict[str, object] | Path, Input.READ_PATH]
     """The schema itself, or its file in JSON or YAML."""
     format: Literal["json", "yaml"] = "json"
     max_bytes: int = 64 * 1024

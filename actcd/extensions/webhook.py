@@ -13,7 +13,7 @@ from functools import cached_property
 from http import HTTPStatus
 from math import inf
 from pathlib import Path  # noqa: TC003 - the types of options are read at run time
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Annotated, Final
 from urllib.parse import urlsplit
 
 from prometheus_client import Counter, Gauge
@@ -23,6 +23,8 @@ from actcd.extension import Changes, ExtensionActor, RetryLater, read_option_fil
 from actcd.extensions.webhook_connection import ReceiverConnection
 from actcd.extensions.webhook_messages import CHANGED, RELOADED, Limits, Message, Subject, digest, message, messages
 from actcd.extensions.webhook_times import RevisionTimes
+from actcd.inputs.files import as_utf8
+from actcd.inputs.kinds import Input
 from actcd.proto.rpc_pb2 import RangeRequest
 
 if TYPE_CHECKING:
@@ -35,11 +37,11 @@ LOGGED_MAX: Final = 10
 
 @dataclass(frozen=True)
 class WebhookOptions:
-    prefix: str
+    prefix: Annotated[str, Input.PREFIX]
     url: str
-    secret_file: Path
-    ca_file: Path | None = None
-    timeout_s: float = 15.0
+    secret_file: Annotated[Path, Input.READ_PATH]
+    ca_file: Annotated[Path | None, Input.READ_PATH] = None
+    timeout_s: Annotated[float, Input.DURATION] = 15.0
     cursor: str | None = None
     """The name of its position in the store. By default it follows from the URL."""
     reload_keys: bool = True
@@ -77,12 +79,12 @@ class WebhookOptions:
         """Return the keys in the file, which has two while one replaces the other."""
         content = read_option_file(self.secret_file)
         try:
-            words = content.decode("utf-8-sig").split()
+            words = as_utf8(content).decode().split()
             keys = [b64decode(word.removeprefix("whsec_"), validate=True) for word in words]
         except ValueError:
             keys = []
         if not keys or not all(24 <= len(key) <= 64 for key in keys):
-            raise ValueError(f"each line of {self.secret_file} must be whsec_ and 24 to 64 bytes in base64, in UTF-8")
+            raise ValueError(f"each line of {self.secret_file} must be whsec_ and 24 to 64 bytes in base64")
         return keys
 
 

@@ -21,6 +21,7 @@ from actcd.client import Client
 from actcd.config.durations import format_duration
 from actcd.core.extension_life_cycle import State
 from actcd.daemon import embed
+from actcd.daemon.embedded_settings import absolute_path
 from actcd.daemon.logging.logger import make_logger, open_stream
 from actcd.daemon.process.future_ref import FutureRef, unresolved
 from actcd.daemon.wiring.environment import CORE
@@ -115,7 +116,7 @@ class Node(embed.Node):
         self.user = auth if isinstance(auth, str) else ROOT if auth else ""
         """The user with all permissions, as ``NAME:PASSWORD``; empty without authentication."""
         self.log: LogTail | LogFile = LogTail()
-        self._snapshot = None if snapshot is None else Path(snapshot).absolute()
+        self._snapshot = None if snapshot is None else absolute_path(snapshot)
         self._faults = self._interception = Interception()
         self._recording = ExitStack()
         self.clock = SharedClock([self])

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import json
+import os
 from collections.abc import Mapping
+from contextlib import suppress
+from io import StringIO
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,6 +15,8 @@ import yaml
 from actcd.cli.data.restore import RestoreOptions, restore
 from actcd.core.progress import ignore_progress
 from actcd.files.filesystem import UnsyncedFileSystem
+from actcd.inputs.files import DATA_BYTES_MAX, read_text
+from actcd.inputs.paths import read_path
 
 if TYPE_CHECKING:
     from actcd.config.schema import Config
@@ -20,14 +26,26 @@ Data = Mapping[str, str | bytes] | str | Path
 
 
 def read_data(data: Data) -> dict[str, str | bytes]:
-    """Return the keys and values of *data*.  Raises OSError, yaml.YAMLError, or TypeError for other contents."""
-    found = data if isinstance(data, Mapping) else yaml.safe_load(Path(data).read_text(encoding="utf-8")) or {}
+    """Return the keys and values of *data*.  Raises OSError, ValueError, yaml.YAMLError and TypeError."""
+    found = data if isinstance(data, Mapping) else _parsed(read_path(os.fspath(data), is_written=False)[0]) or {}
     if not isinstance(found, Mapping):
         raise TypeError(f"{data} has no keys and values at its top level")
     for key, value in found.items():
         if not isinstance(key, str) or not isinstance(value, str | bytes):
             raise TypeError(f"keys and values must be strings (in YAML: in quotes), unlike {key!r}: {value!r}")
     return dict(found)
+
+
+def _parsed(path: str) -> object:
+    try:
+        text = read_text(path, DATA_BYTES_MAX)
+    except UnicodeError:
+        raise ValueError(f"{path} is not text in UTF-8 or UTF-16") from None
+    with suppress(ValueError):  # YAML accepts most JSON, but no tabs
+        return json.loads(text)
+    stream = StringIO(text)
+    stream.name = path  # for the parser's messages
+    return yaml.safe_load(stream)
 
 
 def restore_into(config: Config, snapshot: Path) -> None:

@@ -156,23 +156,17 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
     if guards and make.leader_only:
         raise DeclarationError("a guard cannot be leader_only, because each member checks the writes that it receives")
     undecided = tuple(path for path in listed if path not in _paths(make, "public_routes"))
-    mistakes = tuple(_mistakes(make, marked, guards, routes.values()))
+    mistakes = tuple(_mistakes(make, marked, routes.values()))
     return Declared(
         tuple(dict.fromkeys(pages)), tuple(methods), tuple(streams), routes, tuple(guards), undecided, mistakes
     )
 
 
-def _mistakes(
-    make: type, marked: Container[str], guards: Iterable[tuple[bytes, str]], routes: Iterable[Route]
-) -> Iterator[tuple[str, str]]:
+def _mistakes(make: type, marked: Container[str], routes: Iterable[Route]) -> Iterator[tuple[str, str]]:
     for base in make.__mro__:
         for name in vars(base):
             if name not in marked and (base.__module__, f"{base.__qualname__}.{name}") in _decorated:
                 yield name, "another decorator hides this guard or route; use functools.wraps in that decorator"
-    for prefix, name in guards:
-        start, star, _ = prefix.decode(errors="replace").partition("*")
-        if star:
-            yield name, f"a guard takes a prefix, in which * matches only itself; use {start!r}"
     for route in routes:
         if route.verb in HTTP_METHODS and (found := re.search(r"(?<=/)(:|[^/]*[{<*])", route.path)):
             start = route.path[: found.start()]

@@ -7,6 +7,8 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.inputs.files import DATA_BYTES_MAX, read_bytes
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
@@ -14,14 +16,15 @@ if TYPE_CHECKING:
 class Recorded(NamedTuple):
     files: dict[Path, bytes]
     warnings: list[str]
+    working_dir: str
 
 
 _recorded: ContextVar[Recorded | None] = ContextVar("recorded", default=None)
 
 
 @contextmanager
-def recording() -> Iterator[Recorded]:
-    token = _recorded.set(recorded := Recorded({}, []))
+def recording(working_dir: str = "") -> Iterator[Recorded]:
+    token = _recorded.set(recorded := Recorded({}, [], working_dir))
     try:
         yield recorded
     finally:
@@ -29,17 +32,22 @@ def recording() -> Iterator[Recorded]:
 
 
 def read_option_file(path: str | Path) -> bytes:
-    """Return the content of a file, or raise ValueError.
+    """Return the content of a file of at most 256 MiB, or raise ValueError.
 
     If ``Options.__post_init__`` calls this, the member loads the entry again whenever the content changes.
     """
     try:
-        content = Path(path).read_bytes()
+        content = read_bytes(path, DATA_BYTES_MAX)
     except OSError as error:
         raise ValueError(f"cannot read {path}: {error.strerror}") from None
     if (recorded := _recorded.get()) is not None and Path(path).is_file():  # a pipe can be read only once
         recorded.files.setdefault(Path(path), content)
     return content
+
+
+def options_working_dir() -> str:
+    """Return the folder in which the entry's relative paths are resolved; empty while no entry is loaded."""
+    return "" if (recorded := _recorded.get()) is None else recorded.working_dir
 
 
 def warn_of_option(reason: str) -> None:

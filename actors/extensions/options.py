@@ -2,6 +2,9 @@
 
 Fields may be str, int, float, bool, Path, a Literal or another dataclass, and lists, tuples, mappings and unions of
 these. Those without a default are required. Keys are the names of the fields, with dashes or underscores.
+
+A field's kind of input is declared as `Annotated[str, Input.PREFIX]`. Without that, it follows from the type Path, or
+from the name `prefix`.
 """
 
 from __future__ import annotations
@@ -10,9 +13,13 @@ import copy
 import dataclasses
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from types import NoneType, UnionType
-from typing import Any, Final, Literal, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin, get_type_hints
+
+from actcd.actors.extensions.option_files import options_working_dir, warn_of_option
+from actcd.inputs.kinds import Input, read_input
 
 KINDS: Final[Mapping[object, tuple[str, str]]] = {
     str: ("a text", "texts"),
@@ -44,7 +51,7 @@ def read_options(kind: type[Any], given: Mapping[str, object]) -> Any:
     if not dataclasses.is_dataclass(kind):
         raise OptionsError("its Options must be a dataclass")
     fields = {each.name: each for each in dataclasses.fields(kind) if each.init}
-    hints = get_type_hints(kind)
+    hints, declared = get_type_hints(kind), declared_kinds(kind)
     faults: list[str] = []
     values: dict[str, object] = {}
     for key, value in given.items():
@@ -57,8 +64,8 @@ def read_options(kind: type[Any], given: Mapping[str, object]) -> Any:
         else:
             values[name] = None
             try:
-                values[name] = _fitted(hints[name], value)
-            except _Misfit:
+                values[name] = _read(name, declared.get(name), value, _fitted(hints[name], value))
+            except (_Misfit, OverflowError):
                 faults.append(f"the option {key} must be {_described(hints[name])}, not {value!r}")
             except OptionsError as error:
                 faults.append(f"in the option {key}: {error}")
@@ -71,6 +78,30 @@ def read_options(kind: type[Any], given: Mapping[str, object]) -> Any:
         return kind(**values)
     except ValueError as error:
         raise OptionsError(str(error)) from error
+
+
+def declared_kinds(options: type[Any]) -> dict[str, Input]:
+    """Return the kinds of input that the fields of the dataclass *options* declare."""
+    annotated = get_type_hints(options, include_extras=True).items()
+    extras = ((name, each) for name, hint in annotated if get_origin(hint) is Annotated for each in get_args(hint)[1:])
+    return {name: each for name, each in extras if isinstance(each, Input)}
+
+
+def _read(name: str, declared: Input | None, given: object, value: object) -> object:
+    """Return *value*, which was fitted from *given*, after the reader of its kind.
+
+    A Path without a declared kind stays relative, because its extension may resolve it elsewhere.
+    """
+    if isinstance(value, list | tuple) and isinstance(given, list):
+        return type(value)(map(partial(_read, name, declared), given, value))
+    is_prefix = isinstance(value, str) and name in {"prefix", "prefixes"}
+    kind = declared or (Input.WRITTEN_PATH if isinstance(value, Path) else Input.PREFIX if is_prefix else None)
+    if kind is None or not isinstance(given, str | int | float):
+        return value
+    meant, doubt = read_input(kind, given, options_working_dir() if declared else "")
+    if doubt:
+        warn_of_option(f"the option {name.replace('_', '-')}: {doubt}")
+    return Path(meant) if isinstance(value, Path) else meant if isinstance(value, str) else value
 
 
 def _fitted(kind: Any, value: object) -> object:

@@ -21,6 +21,7 @@ MODULES: Final = (
     "core/__init__.py",
     "core/watch_position.py",
     *(f"files/{name}.py" for name in ("__init__", "datasync", "errors", "paths", "replace", "streams", "unfinished")),
+    *(f"inputs/{name}.py" for name in ("__init__", "files")),
     "net/__init__.py",
     "net/dialing.py",
     "net/keep_alive.py",

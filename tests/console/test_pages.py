@@ -272,6 +272,16 @@ def test_changes_need_a_confirmation(server: Server, open_page: Callable[[str], 
             assert client.kv.Range(key).count == left
 
 
+def test_a_value_that_cannot_be_edited_has_the_reason(server, open_page):
+    for name, value, reason in (("windows", b"a\r\nb", "its line endings"), ("packed", b"\x00\xff", "it is not text")):
+        with connect(server.endpoint) as client:
+            client.kv.Put(pb.PutRequest(key=name.encode(), value=value))
+        page = open_page("keys")
+        page.get_by_role("link", name=name).click()
+        expect(page.get_by_text("cannot be edited here")).to_contain_text(reason)
+        expect(page.get_by_role("button", name="Edit")).to_have_count(0)
+
+
 def test_an_alarm_has_advice_and_can_be_disarmed(server: Server, open_page: Callable[[str], Any]) -> None:
     """In an emergency, the first page shows the next step."""
     page = open_page("overview")

@@ -98,6 +98,11 @@ def open_objects(
     # Objects are deleted one by one anyway, and not all servers have the request for many.
     config = {**({"disable_bulk_delete": "true"} if scheme == "s3" else {}), **profile, **given}
 
+    try:
+        endpoint = open_endpoint(os.environ, scheme, config)
+    except ValueError as error:
+        raise ArchiveError(f"{url} cannot be used: {error}") from error
+
     def connect(patience: int, more: Mapping[str, str]) -> Any:
         limit = timedelta(seconds=timeout_s * patience)
         client = {"allow_http": True, "connect_timeout": timedelta(seconds=CONNECT_TIMEOUT_S), "timeout": limit}
@@ -114,7 +119,7 @@ def open_objects(
         bucket = Bucket(connect(1, {}), url, connect, retries)
     except (exceptions.BaseError, ValueError) as error:
         raise ArchiveError(f"{url} cannot be used: {summary(error)}") from error
-    bucket.open_endpoint = open_endpoint(os.environ, scheme, config)
+    bucket.open_endpoint = endpoint
     return bucket
 
 

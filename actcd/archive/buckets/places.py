@@ -12,12 +12,13 @@ from urllib.parse import unquote
 
 from actcd.archive.errors import ArchiveError
 from actcd.core.secret import without_secrets
+from actcd.inputs.paths import in_home
+from actcd.inputs.slips import has_placeholder
 
 _QUOTES: Final = "\"'`\u2018\u2019\u201a\u201c\u201d\u201e\u00ab\u00bb"
 _AROUND: Final = f"{_QUOTES} \t\r\n\u00a0\u200b\u202f\u3000\ufeff"
 _BUCKET: Final = re.compile(r"(s3|gs|az)://([^/@:]*:.*@)?([^/?][^?]*)(\?.*)?", re.IGNORECASE)
 _FILE: Final = re.compile(r"file:(//(localhost)?(?=/))?(?!//)", re.IGNORECASE)
-_PLACEHOLDER: Final = re.compile(r"\$[{(A-Za-z_]|\{\{|<[\w -]+>|^%\w+%")
 _REMOTE: Final = re.compile(
     r"[^/]*[:\uff1a\\]|.*://|(s3|gs|az)\W?//|[^/]+\.(amazonaws\.com|googleapis\.com|windows\.net)(/|$)", re.IGNORECASE
 )
@@ -31,6 +32,15 @@ class Place(NamedTuple):
     folder: str = ""
     """Empty for a bucket."""
     warning: str = ""
+
+    def resolved(self, working_dir: str) -> str:
+        """Return a text for this place that means the same in any working directory."""
+        is_relative = self.folder and not self.folder.startswith("/")
+        return (
+            f"{working_dir}/{self.folder}"
+            if is_relative and working_dir and not has_placeholder(working_dir)
+            else self.url
+        )
 
 
 def read_place(text: str) -> Place:
@@ -63,7 +73,7 @@ def _path_in(text: str) -> str:
 def _meant(text: str) -> Place:
     bucket = _BUCKET.fullmatch(text)
     url = f"{bucket[1].lower()}://{bucket[3]}" if bucket else text
-    if _PLACEHOLDER.search(url):
+    if has_placeholder(url):
         raise ValueError("it contains a variable or placeholder that was not replaced")
     if bucket:
         ignored = f"credentials and parameters in the URL of {url} are ignored: give them in the environment"
@@ -73,7 +83,7 @@ def _meant(text: str) -> Place:
     path = _path_in(text)
     if not path or _REMOTE.match(path):
         raise ValueError("use a folder of this machine, such as /backup or ./backup, or s3://, gs:// or az://")
-    folder = os.path.expanduser(path)  # noqa: PTH111 - keeps the rest as it was typed
+    folder = in_home(path)
     if folder.startswith("~"):
         raise ValueError("its home folder is not known")
     return Place(text if folder == path else folder, folder)

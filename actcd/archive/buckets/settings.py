@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import re
 import ssl
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
 from actcd.archive.errors import ArchiveError, MissingPackages
 from actcd.config.durations import parse_duration_s
 from actcd.config.errors import BadValue
+from actcd.core.secret import without_secrets
+from actcd.inputs.files import read_utf8
+from actcd.inputs.paths import read_path
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -23,6 +26,8 @@ _ENDPOINTS: Final = {
     "az": ("AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"),
     "gs": ("GOOGLE_BASE_URL",),
 }
+_IN_HEADERS: Final = ("AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_DEFAULT_REGION")
+_URL: Final = r"(?i)https?://([!-~]*@)?([\w.-]+|\[[\da-f:.]+\])(:\d*)?(/[!-~]*)?"
 _PROFILE_CACHED: Final = timedelta(minutes=6)
 """obstore asks again five minutes before this time has passed, so once a minute."""
 
@@ -46,7 +51,7 @@ def private_ca(environment: Mapping[str, str], scheme: str) -> dict[str, str]:
     if not name:
         return {}
     try:
-        text = Path(environment[name]).expanduser().read_bytes().decode("ascii", "ignore")
+        text = read_utf8(read_path(environment[name], is_written=False)[0]).decode("ascii", "ignore")
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
     except (ssl.SSLError, ValueError) as error:
         raise ArchiveError(f"{name}: {environment[name]} contains no certificate in PEM format") from error
@@ -56,13 +61,22 @@ def private_ca(environment: Mapping[str, str], scheme: str) -> dict[str, str]:
 
 
 def open_endpoint(environment: Mapping[str, str], scheme: str, options: Mapping[str, str]) -> str:
-    """Return the endpoint if it is another host that is reached without TLS; otherwise an empty string."""
-    settings = {**environment, **{name.upper(): value for name, value in options.items()}}
-    endpoint = next(filter(None, map(settings.get, ("ENDPOINT", *_ENDPOINTS[scheme]))), "")
-    try:
-        parts = urlsplit(endpoint)
-    except ValueError:
-        return ""  # the first request fails
+    """Return the endpoint if it is another host that is reached without TLS; otherwise an empty string.
+
+    Raises ValueError for the settings with which obstore would panic, and print Rust's message, at the first request.
+    """
+    for name in _IN_HEADERS if scheme == "s3" else ():
+        if not environment.get(name, "").isprintable():
+            raise ValueError(f"check that the credentials have no line break: {name} has one")
+    settings = {name: environment.get(name, "") for name in _ENDPOINTS[scheme]}
+    settings |= {name.upper(): value for name, value in options.items()}
+    name = next(filter(settings.get, ("ENDPOINT", *_ENDPOINTS[scheme])), "")
+    if not name:
+        return ""
+    if not re.fullmatch(_URL, endpoint := settings[name]):
+        shown = without_secrets(endpoint)
+        raise ValueError(f"check that the endpoint is a URL such as https://host:9000: {name} is {shown!r}")
+    parts = urlsplit(endpoint)
     host = parts.hostname or ""
     try:
         is_local = ip_address(host).is_loopback

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import codecs
 from hashlib import sha256
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.archive.errors import ArchiveError, MissingKey, MissingPackages
 from actcd.core.secret import shown_path
+from actcd.inputs.files import read_utf8
+from actcd.inputs.paths import read_path
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -78,11 +78,10 @@ def _lines(path: str) -> list[tuple[int, str]]:
     if _SECRET in path.upper():
         raise ArchiveError("expected the path of a file with the secret key, not the key itself")
     try:
-        data = Path(path).expanduser().read_bytes()
+        data = read_utf8(read_path(path, is_written=False)[0])
     except OSError as error:
         raise ArchiveError(f"the file of keys {shown_path(path)} cannot be read: {error.strerror}") from error
-    is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    lines = (line.strip() for line in data.decode("utf-16" if is_wide else "utf-8-sig", "replace").splitlines())
+    lines = (line.strip() for line in data.decode(errors="replace").splitlines())
     found = [(number, line) for number, line in enumerate(lines, 1) if line and not line.startswith("#")]
     if not found:
         raise ArchiveError(f"{path} contains no key")

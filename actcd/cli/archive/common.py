@@ -21,6 +21,7 @@ from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, Comman
 from actcd.cli.tools.commands import Option, Word, number_option, switch
 from actcd.config.errors import BadValue
 from actcd.files.errors import error_text
+from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -33,7 +34,9 @@ VARIABLE: Final = "ACTCD_ARCHIVE"
 _ENDING_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
-def filled_option(name: str, meaning: str, placeholder: str, *, is_needed: bool = False) -> Option[str]:
+def filled_option(
+    name: str, meaning: str, placeholder: str, *, is_needed: bool = False, kind: Input = Input.TEXT
+) -> Option[str]:
     """Return an option with a text that must not be empty, as that of a shell variable that is not set would be."""
 
     def read(text: str) -> str:
@@ -41,11 +44,14 @@ def filled_option(name: str, meaning: str, placeholder: str, *, is_needed: bool 
             raise BadValue("it is empty")
         return text
 
-    return Option(name, read, "", meaning, placeholder, is_needed=is_needed)
+    return Option(name, read, "", meaning, placeholder, is_needed=is_needed, kind=kind)
 
 
 URL: Final = Word(
-    "URL", f"The archive: a folder, s3://BUCKET/PREFIX, gs:// or az://; by default ${VARIABLE}", optional=True
+    "URL",
+    f"The archive: a folder, s3://BUCKET/PREFIX, gs:// or az://; by default ${VARIABLE}",
+    optional=True,
+    kind=Input.PLACE,
 )
 AT = filled_option("at", 'A time such as "2026-12-23 10:15" (local), "yesterday 9:30" or "1h30m ago"', "TIME")
 BEFORE_DELETE = filled_option("before-delete", "The state just before this key was last deleted", "KEY")
@@ -54,7 +60,10 @@ TIMELINE = number_option(
     "timeline", "Look only in this part of the archive, as listed by 'actcd archive list'; by default, in the newest"
 )
 IDENTITY = filled_option(
-    "identity", f"The file with the secret key of an encrypted archive; by default ${IDENTITY_VARIABLE}", "FILE"
+    "identity",
+    f"The file with the secret key of an encrypted archive; by default ${IDENTITY_VARIABLE}",
+    "FILE",
+    kind=Input.READ_PATH,
 )
 _KEPT = Policy()
 KEEP_FLAGS: Final = (

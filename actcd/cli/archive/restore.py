@@ -43,6 +43,7 @@ from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem
 from actcd.files.replace import put_in_place, rename_to_new
 from actcd.files.unfinished import unfinished_folder
+from actcd.inputs.kinds import Input
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.schema import StorageError
 from actcd.wal.errors import WalError
@@ -54,7 +55,10 @@ if TYPE_CHECKING:
 
 OLD_USERS = switch("accept-old-users", "Restore the keys even if the archive has only earlier users and roles")
 _SNAPSHOT_FILE = filled_option(
-    "snapshot-file", "Create a snapshot instead of a data directory, for 'etcdutl snapshot restore'", "FILE"
+    "snapshot-file",
+    "Create a snapshot instead of a data directory, for 'etcdutl snapshot restore'",
+    "FILE",
+    kind=Input.WRITTEN_PATH,
 )
 
 

@@ -30,13 +30,14 @@ from actcd.client.errors import EtcdError
 from actcd.config.schema import Logging
 from actcd.core.sizes import human_size
 from actcd.daemon.logging.logger import make_logger
+from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
     from types import FrameType
 
     from actcd.cli.tools.commands import Invocation
 
-TO = text_option("to", "The archive, if it is not given as a word", "", "URL")
+TO = text_option("to", "The archive, if it is not given as a word", "", "URL", kind=Input.PLACE)
 EVERY = duration_option("every", "Changes reach the archive within this time", EVERY_S)
 BASE_EVERY = duration_option(
     "base-every", "Time between copies of the whole store, from which restores start", BASE_EVERY_S
@@ -44,11 +45,13 @@ BASE_EVERY = duration_option(
 NAME = text_option(
     "name", "Name of this writer, of which an archive has one at a time; by default the host name", "", "NAME"
 )
-WORK_DIR = text_option("work-dir", "Folder for temporary files of the size of the store", "", "DIR")
+WORK_DIR = text_option(
+    "work-dir", "Folder for temporary files of the size of the store", "", "DIR", kind=Input.WRITTEN_PATH
+)
 METRICS = text_option("metrics", "Serve metrics for Prometheus at http://HOST:PORT/metrics", "", "HOST:PORT")
 ENCRYPT_TO = filled_option("encrypt-to", "Public keys of age, or files with them, separated by commas", "KEY")
 PRUNE = switch("prune", "Remove old segments each hour, as 'actcd archive prune' does with the same --keep flags")
-_URL = Word("URL", "The archive: a folder, s3://BUCKET/PREFIX, gs:// or az://", optional=True)
+_URL = Word("URL", "The archive: a folder, s3://BUCKET/PREFIX, gs:// or az://", optional=True, kind=Input.PLACE)
 
 
 def _options(given: Invocation) -> Options:

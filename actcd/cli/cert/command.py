@@ -7,6 +7,7 @@ import os
 import re
 import sys
 from dataclasses import replace
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -20,6 +21,7 @@ from actcd.config.tls import peers_side
 from actcd.config.urls import parse_url
 from actcd.core.printable import printable
 from actcd.daemon.process.system import THIS_MACHINE
+from actcd.inputs.kinds import Input, read_input
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation
@@ -32,14 +34,14 @@ _LOOPBACK: Final = ("localhost", "127.0.0.1", "::1")
 _HOST_NAME: Final = re.compile(r"(\*\.)?[a-z0-9_-]{1,63}(\.[a-z0-9_-]{1,63})*")
 _COMMON_NAME_BYTES_MAX: Final = 64
 
-_DIR = text_option("dir", "Folder with the CA and the certificates", "certs", "DIR")
+_DIR = text_option("dir", "Folder with the CA and the certificates", "certs", "DIR", kind=Input.WRITTEN_PATH)
 _USER = replace(text_option("user", "Also issue a certificate for these users", "", "NAME,..."), adds_up=True)
 _HOST = replace(
     text_option("host", "Further names or addresses for all members, such as a load balancer's", "", "HOST,..."),
     adds_up=True,
 )
 _RENEW = switch("renew", "Issue new certificates for all members and the given users. Their keys and hosts stay")
-_DAYS = number_option("days", "Validity of the certificates. The CA is valid for ten years", 365)
+_DAYS = number_option("days", "Validity of the certificates. The CA is valid for ten years", 365, most=inf)
 
 
 def _run(given: Invocation) -> None:
@@ -91,7 +93,8 @@ def _config(path: str) -> Config:
     if not path:
         raise BadArguments("the members' file is needed: give it with --config-file")
     try:
-        config = load_file(path, THIS_MACHINE._replace(host_name=lambda: "", default_host=lambda: None)).config
+        machine = THIS_MACHINE._replace(host_name=str, default_host=lambda: None, working_dir=str)
+        config = load_file(read_input(Input.READ_PATH, path)[0], machine).config
     except ConfigError as error:
         raise BadArguments("; ".join(map(str, error.faults))) from error
     if not config.seats.members:

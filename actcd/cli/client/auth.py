@@ -13,9 +13,11 @@ from actcd.cli.client.kv import FROM_KEY, FROM_KEY_ON, PREFIX, key_range
 from actcd.cli.client.options import GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.tools.commands import Command, Word, switch, text_option
-from actcd.cli.tools.output import put_line
+from actcd.cli.tools.output import put_line, put_warnings
 from actcd.client.blocking.admin import Admin
 from actcd.client.items import prefix_end
+from actcd.inputs.kinds import Input
+from actcd.inputs.passwords import BadPassword, read_password
 from actcd.proto import rpc_pb2
 from actcd.proto.auth_pb2 import Permission, UserAddOptions
 
@@ -39,7 +41,7 @@ _RANGE: Final = (
 _INTERACTIVE = switch(
     "interactive", "Ask for the password on the terminal; if false, read it from standard input", default=True
 )
-_NEW_PASSWORD = text_option("new-user-password", "The password")
+_NEW_PASSWORD = text_option("new-user-password", "The password", kind=Input.PASSWORD)
 _NO_PASSWORD = switch("no-password", "Create a user that authenticates only with a certificate, by its common name")
 _DETAIL = switch("detail", "Print the permissions of the user's roles")
 
@@ -74,15 +76,25 @@ def _add_user(given: Invocation) -> rpc_pb2.AuthUserAddRequest:
 
 
 def _new_password(given: Invocation) -> str:
-    """Ask for the password twice, or return the first line of standard input."""
+    """Ask for the password twice, or read it from standard input."""
     if not given[_INTERACTIVE]:
-        return sys.stdin.readline().rstrip("\r\n")
+        return _piped_password()
     name = given.word(0)
     password = ask_password(f"Password of {name}: ", "--interactive=false")
     if not password:
         raise CommandError("empty password", EXIT_BAD_ARGUMENTS)
     if ask_password(f"Type password of {name} again for confirmation: ") != password:
         raise CommandError("given passwords are different", EXIT_BAD_ARGUMENTS)
+    return password
+
+
+def _piped_password() -> str:
+    try:
+        password = read_password(sys.stdin.buffer)
+    except BadPassword as error:
+        raise CommandError(f"the password on standard input {error}", EXIT_BAD_ARGUMENTS) from None
+    if not password:
+        put_warnings("the password on standard input is empty")
     return password
 
 
@@ -165,7 +177,7 @@ USER = Command(
             "add",
             "Create a user.",
             calling(named("UserAdd"), _add_user, "User {request.name} created"),
-            (Word("USER[:PASSWORD]", "The user's name; asks for the password if it is missing"),),
+            (Word("USER[:PASSWORD]", "The user's name; asks for the password if it is missing", kind=Input.PASSWORD),),
             (_INTERACTIVE, _NEW_PASSWORD, _NO_PASSWORD),
             examples=("actcd user add ann", "actcd user add infra1.example.org --no-password"),
             shared=GLOBAL,

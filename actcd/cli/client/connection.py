@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import re
 import warnings
+from functools import cache
 from getpass import GetPassWarning, getpass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeVar
@@ -23,6 +24,7 @@ from actcd.client.errors import EtcdError, Unavailable, error_of
 from actcd.client.http2 import LIMITS
 from actcd.client.settings import USER_AGENT, checked_token
 from actcd.client.settings import Settings as ClientSettings
+from actcd.inputs.files import is_pipe, read_utf8
 from actcd.net.http_proxy import DIRECT, proxies_in
 
 if TYPE_CHECKING:
@@ -202,7 +204,13 @@ def connect(caller: Caller, timeout_s: float) -> None:
         tried = "; ".join(f"{endpoint}: {reason}" for endpoint, reason in error.reasons.items())
         raise CallError(f"{_TIMED_OUT}: no endpoint can be reached ({tried})", may_pass=error.may_pass) from error
     except EtcdError as error:
-        raise CallError(error_text(error), EXIT_BAD_CONNECTION) from error
+        raise CallError(error_text(error) + _padding_hint(caller.settings.password), EXIT_BAD_CONNECTION) from error
+
+
+def _padding_hint(password: object) -> str:
+    """Explain a refused password that `$(cat FILE)` has given with characters that the file's reader drops."""
+    is_padded = isinstance(password, str) and password != password.removeprefix("\ufeff").strip()
+    return " (the given password begins or ends with a space, a line end or a byte order mark)" if is_padded else ""
 
 
 def _check_size(bytes_max: int, message: Message, action: str) -> None:
@@ -237,9 +245,9 @@ def client_settings(settings: Settings) -> ClientSettings:
             password,
             settings.command_timeout_s,
             settings.dial_timeout_s,
-            settings.cacert or None,
-            settings.cert or None,
-            settings.key or None,
+            _tls_file(settings.cacert),
+            _tls_file(settings.cert),
+            _tls_file(settings.key),
             verify=not settings.insecure_skip_tls_verify,
             server_name=settings.server_name,
             limits=limits,
@@ -250,6 +258,12 @@ def client_settings(settings: Settings) -> ClientSettings:
         )
     except ValueError as error:
         raise CommandError(str(error)) from error
+
+
+@cache
+def _tls_file(path: str) -> str | bytes | None:
+    """Return *path*, or the content if it is a pipe, because each connection reads its files again."""
+    return read_utf8(path) if is_pipe(path) else path or None
 
 
 def check_files(settings: ClientSettings) -> None:

@@ -19,6 +19,7 @@ from actcd.cli.tools.output import Progress
 from actcd.core.printable import printable_key, shortened
 from actcd.core.sizes import human_size
 from actcd.core.usage.disk_usage import LARGEST_MAX, NAME_BYTES_MAX, Usage
+from actcd.inputs.kinds import Input
 from actcd.proto.usage_pb2 import DiskUsageRequest
 
 if TYPE_CHECKING:
@@ -30,7 +31,9 @@ _DEPTH = number_option("depth", "Levels of prefixes below PREFIX", 2)
 _PREFIXES = number_option("prefixes", f"Number of the largest prefixes to show, at most {LARGEST_MAX}", 25)
 _KEYS = number_option("keys", f"Number of the largest keys to show, at most {LARGEST_MAX}", 5)
 _SEPARATOR = text_option("separator", "The text with which a prefix ends", "/")
-_FROM = text_option("from", "Count a snapshot, or the data directory of a stopped actcd or etcd", "", "FILE")
+_FROM = text_option(
+    "from", "Count a snapshot, or the data directory of a stopped actcd or etcd", "", "FILE", kind=Input.READ_PATH
+)
 _PAGE_TIMEOUT_S: Final = 60.0
 """A busy etcd can take seconds for one page of a large range."""
 _BAR_WIDTH: Final = 12
@@ -55,7 +58,7 @@ def _du(given: Invocation) -> None:
     try:
         with interruptible(), Progress() as progress:
             if given[_FROM]:
-                counted = count_stopped(Path(given[_FROM]).expanduser(), request, progress)
+                counted = count_stopped(Path(given[_FROM]), request, progress)
             else:
                 with CommandClient(settings._replace(command_timeout_s=timeout_s)) as client:
                     counted = count_running(client, request, progress)
@@ -142,7 +145,7 @@ COMMANDS = (
         "HISTORY is that of replaced and deleted versions, which a compaction removes. An actcd counts by itself. Of "
         "an etcd, a snapshot is downloaded into the temporary folder; users other than root get the live keys alone.",
         _du,
-        (Word("PREFIX", "Count only the keys that begin with it", optional=True),),
+        (Word("PREFIX", "Count only the keys that begin with it", optional=True, kind=Input.PREFIX),),
         (_DEPTH, _PREFIXES, _KEYS, _SEPARATOR, _FROM),
         examples=("actcd du", "actcd du /registry/pods/ --depth 1", "actcd du --from backup.db -w json"),
         shared=SHARED,

@@ -17,6 +17,10 @@ from actcd.cli.client.printing import print_response
 from actcd.cli.tools.commands import Command, Word, choice_option, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.items import prefix_end
+from actcd.config.errors import BadValue
+from actcd.config.whole_numbers import INT64_MAX, parse_number
+from actcd.inputs.files import DATA_BYTES_MAX, read_rest
+from actcd.inputs.kinds import Input
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse
 
 if TYPE_CHECKING:
@@ -108,7 +112,7 @@ def put_request(given: Invocation, *, from_input: bool = True) -> PutRequest:
         raise CommandError("put command needs only 1 argument when 'ignore-value' is set", EXIT_BAD_ARGUMENTS)
     value = os.fsencode(given.word(1))
     if len(given.words) == 1 and not ignore_value:
-        value = sys.stdin.buffer.read() if from_input else b""
+        value = read_rest(sys.stdin.buffer, "standard input", DATA_BYTES_MAX) if from_input else b""
         if not value:
             raise CommandError("put command needs 1 argument and input from stdin or 2 arguments", EXIT_BAD_ARGUMENTS)
     return PutRequest(
@@ -184,10 +188,12 @@ def _delete(given: Invocation) -> None:
 
 def _compact(given: Invocation) -> None:
     text = given.word(0)
-    if not (text.isascii() and text.removeprefix("-").isdigit()):
-        raise CommandError(f"{text!r} is not a revision: expected a whole number")
+    try:
+        revision = parse_number(text, -INT64_MAX)
+    except BadValue as error:
+        raise CommandError(f"{text!r} is not a revision: {error}") from None
     with client_of(given) as client:
-        client.call(connection.COMPACT, CompactionRequest(revision=int(text), physical=given[_PHYSICAL]))
+        client.call(connection.COMPACT, CompactionRequest(revision=revision, physical=given[_PHYSICAL]))
     put_line(f"compacted revision {text}")
 
 
@@ -234,7 +240,7 @@ COMPACTION = Command(
     "compaction",
     "Remove the history before a revision. `compact` is the same command.",
     _compact,
-    (Word("REVISION", "The oldest revision that can still be read afterwards"),),
+    (Word("REVISION", "The oldest revision that can still be read afterwards", kind=Input.NUMBER),),
     (_PHYSICAL,),
     examples=("actcd compaction 1234",),
     shared=GLOBAL,

@@ -15,6 +15,9 @@ from actcd.cli.client.printing import print_response
 from actcd.cli.tools.commands import Command, Word, switch
 from actcd.cli.tools.output import put_line
 from actcd.client.errors import LeaseNotFound
+from actcd.config.errors import BadValue
+from actcd.config.whole_numbers import INT64_MAX, parse_number
+from actcd.inputs.kinds import Input
 from actcd.proto.rpc_pb2 import (
     LeaseGrantRequest,
     LeaseKeepAliveRequest,
@@ -46,9 +49,9 @@ def _lease_id(given: Invocation) -> int:
 def _grant(given: Invocation) -> None:
     options = print_options(given)
     try:
-        ttl_s = int(given.word(0))
-    except ValueError:
-        raise CommandError(f"bad TTL ({given.word(0)!r}), expecting seconds", EXIT_BAD_ARGUMENTS) from None
+        ttl_s = parse_number(given.word(0), -INT64_MAX)
+    except BadValue as error:
+        raise CommandError(f"bad TTL ({given.word(0)!r}), expecting seconds: {error}", EXIT_BAD_ARGUMENTS) from None
     with client_of(given) as client:
         try:
             print_response(client.call(connection.LEASE_GRANT, LeaseGrantRequest(TTL=ttl_s)), options)
@@ -122,7 +125,7 @@ LEASE = Command(
             "grant",
             "Grant a lease, and print its id.",
             _grant,
-            (Word("TTL", "Seconds until it expires without a renewal"),),
+            (Word("TTL", "Seconds until it expires without a renewal", kind=Input.NUMBER),),
             examples=("actcd lease grant 60",),
             shared=GLOBAL,
         ),

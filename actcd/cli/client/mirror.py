@@ -26,6 +26,7 @@ from actcd.client.cursor import Watched
 from actcd.client.errors import EtcdError
 from actcd.client.items import interval
 from actcd.client.methods import RANGE, REPEATABLE_TXN
+from actcd.inputs.kinds import Input
 from actcd.proto.kv_pb2 import Event
 from actcd.proto.rpc_pb2 import (
     DeleteRangeRequest,
@@ -44,17 +45,17 @@ if TYPE_CHECKING:
 TELL_EVERY_S: Final = 30.0
 _KEYS_PER_READ: Final = 1000
 
-_PREFIX = text_option("prefix", "Copy only keys with this prefix")
-_DEST_PREFIX = text_option("dest-prefix", "Replacement of the prefix at the destination")
+_PREFIX = text_option("prefix", "Copy only keys with this prefix", kind=Input.PREFIX)
+_DEST_PREFIX = text_option("dest-prefix", "Replacement of the prefix at the destination", kind=Input.PREFIX)
 _NO_DEST_PREFIX = switch("no-dest-prefix", "Remove the prefix at the destination")
 _REVISION = number_option("rev", "Copy only changes from this revision on, not the existing keys")
 _MAX_OPS = number_option("max-txn-ops", "Maximum number of changes in a transaction", 128)
-_CACERT = text_option("dest-cacert", "As --cacert, for the destination", "", "FILE")
-_CERT = text_option("dest-cert", "As --cert, for the destination", "", "FILE")
-_KEY = text_option("dest-key", "As --key, for the destination", "", "FILE")
+_CACERT = text_option("dest-cacert", "As --cacert, for the destination", "", "FILE", kind=Input.READ_PATH)
+_CERT = text_option("dest-cert", "As --cert, for the destination", "", "FILE", kind=Input.READ_PATH)
+_KEY = text_option("dest-key", "As --key, for the destination", "", "FILE", kind=Input.READ_PATH)
 _INSECURE = switch("dest-insecure-transport", "As --insecure-transport, for the destination", default=True)
-_USER = text_option("dest-user", "As --user, for the destination", "", "NAME[:PASSWORD]")
-_PASSWORD = text_option("dest-password", "As --password, for the destination")
+_USER = text_option("dest-user", "As --user, for the destination", "", "NAME[:PASSWORD]", kind=Input.PASSWORD)
+_PASSWORD = text_option("dest-password", "As --password, for the destination", kind=Input.PASSWORD)
 
 
 def _destination(given: Invocation, like: Settings) -> Settings:

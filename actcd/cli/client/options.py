@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import sys
 from dataclasses import replace
+from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.cli.client.connection import CommandClient, Settings, password_of
 from actcd.cli.client.errors import CommandError
 from actcd.cli.client.printing import FORMATS, PrintOptions
 from actcd.cli.tools.commands import duration_option, number_option, switch, text_option, without_effect, write_out
+from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -32,20 +34,24 @@ _INSECURE_DISCOVERY = switch(
 )
 WRITE_OUT = write_out(*FORMATS)
 HEX = switch("hex", "Print keys and values as hexadecimal escapes, and ids in hexadecimal")
-USER = text_option("user", "User name; asks for the password if it is missing", "", "NAME[:PASSWORD]")
-PASSWORD = text_option("password", "The password of --user")
-_TOKEN = text_option("auth-jwt-token", "A token that the cluster accepts; overrides --user")
-CACERT = text_option("cacert", "Certificate authority of the members, a PEM file; enables TLS", "", "FILE")
-CERT = text_option("cert", "Client certificate, a PEM file", "", "FILE")
-KEY = text_option("key", "Private key of the client certificate, a PEM file", "", "FILE")
+USER = text_option(
+    "user", "User name; asks for the password if it is missing", "", "NAME[:PASSWORD]", kind=Input.PASSWORD
+)
+PASSWORD = text_option("password", "The password of --user", kind=Input.PASSWORD)
+_TOKEN = text_option("auth-jwt-token", "A token that the cluster accepts; overrides --user", kind=Input.PASSWORD)
+CACERT = text_option(
+    "cacert", "Certificate authority of the members, a PEM file; enables TLS", "", "FILE", kind=Input.READ_PATH
+)
+CERT = text_option("cert", "Client certificate, a PEM file", "", "FILE", kind=Input.READ_PATH)
+KEY = text_option("key", "Private key of the client certificate, a PEM file", "", "FILE", kind=Input.READ_PATH)
 INSECURE = switch("insecure-transport", "No TLS unless the scheme or another flag asks for it", default=True)
 SKIP_VERIFY = switch("insecure-skip-tls-verify", "Do not verify the certificates of members; for tests only")
 DIAL_TIMEOUT = duration_option("dial-timeout", "Timeout of a connection attempt", 2.0)
 COMMAND_TIMEOUT = duration_option("command-timeout", "Timeout of a request", 5.0)
 _KEEPALIVE_TIME = duration_option("keepalive-time", "Ping a member that has been silent for this time", 0.0)
 _KEEPALIVE_TIMEOUT = duration_option("keepalive-timeout", "Close the connection if a ping takes this time", 0.0)
-_SEND_MAX = number_option("max-request-bytes", "Fail instead of sending a larger request; 0 is no limit")
-_RECEIVE_MAX = number_option("max-recv-bytes", "Fail instead of printing a larger response; 0 is no limit")
+_SEND_MAX = number_option("max-request-bytes", "Fail instead of sending a larger request; 0 is no limit", most=inf)
+_RECEIVE_MAX = number_option("max-recv-bytes", "Fail instead of printing a larger response; 0 is no limit", most=inf)
 PROXY = switch("proxy-from-environment", "Follow HTTPS_PROXY and NO_PROXY, as etcdctl does")
 
 CONNECTION: Final[tuple[Option[Any], ...]] = (

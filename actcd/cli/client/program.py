@@ -12,7 +12,7 @@ from actcd.cli.client.options import from_variables
 from actcd.cli.names import GLOBAL_FLAGS, MODULES, SNAPSHOT, command_first, first_word_at, flag_name, replacement_hint
 from actcd.cli.standard_output import end_output
 from actcd.cli.tools.commands import BadArguments, BadChoice, BadFlag, HelpWanted, read
-from actcd.cli.tools.output import put_line
+from actcd.cli.tools.output import put_line, put_warnings
 from actcd.core.secret import without_secrets
 from actcd.files.errors import error_text
 
@@ -53,6 +53,7 @@ def run(arguments: Sequence[str], environ: Mapping[str, str]) -> int:
             return 0
         chosen, given = asked
         assert chosen.run is not None, chosen.name
+        put_warnings(*given.doubts)
         chosen.run(given)
     except BadArguments as error:
         kinds = ((BadChoice, EXIT_BAD_FEATURE), (BadFlag, EXIT_FAILED), (BadArguments, EXIT_BAD_ARGUMENTS))
@@ -61,8 +62,8 @@ def run(arguments: Sequence[str], environ: Mapping[str, str]) -> int:
         return _failed(str(error), error.exit_code)
     except OSError as error:
         return _failed(error_text(error), EXIT_FAILED)
-    except UnicodeEncodeError as error:  # keys and values can be any bytes, but names of users and members cannot
-        return _failed(f"{os.fsencode(error.object)!r} is not UTF-8", EXIT_FAILED)
+    except UnicodeEncodeError:  # keys and values can be any bytes. The error has the text, which may be a secret
+        return _failed("a name or password is not UTF-8", EXIT_FAILED)
     return 0
 
 

@@ -19,6 +19,7 @@ from actcd.cli.client.printing import print_response
 from actcd.cli.client.quoting import QuotingError, split, unquote
 from actcd.cli.tools.commands import BadArguments, Command, HelpWanted, read, switch
 from actcd.cli.tools.output import put_line
+from actcd.inputs.files import read_lines
 from actcd.proto.rpc_pb2 import Compare, RequestOp, TxnRequest
 
 if TYPE_CHECKING:
@@ -86,7 +87,7 @@ def _part(title: str, *, interactive: bool) -> Iterator[str]:
     if interactive:
         put_line(f"{title}:")
         sys.stdout.flush()
-    while raw := sys.stdin.buffer.readline():
+    for raw in read_lines(sys.stdin.buffer, "standard input"):
         line = os.fsdecode(raw).strip()
         if not line:
             return

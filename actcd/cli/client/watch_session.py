@@ -12,6 +12,7 @@ from actcd.cli.client.lasting import report
 from actcd.cli.client.quoting import QuotingError, split
 from actcd.cli.tools.commands import BadArguments, HelpWanted, read
 from actcd.cli.tools.output import put_line
+from actcd.inputs.files import read_lines
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -30,7 +31,7 @@ def run_session(command: Command, create: Callable[[Invocation], PrintedWatch], 
     of each watch's progress.  Invalid lines are reported and skipped.  A watch exists before the next line is read.
     """
     running: list[PrintedWatch] = []
-    while raw := sys.stdin.buffer.readline():
+    for raw in read_lines(sys.stdin.buffer, "standard input"):
         try:
             words = split(os.fsdecode(raw).strip())
             if words == [PROGRESS]:

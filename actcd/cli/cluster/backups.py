@@ -30,6 +30,7 @@ from actcd.daemon.bootstrap.founding import find_predecessor
 from actcd.daemon.seats.elsewhere import runs_elsewhere
 from actcd.daemon.seats.folder import SeatFolder
 from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
+from actcd.inputs.paths import read_path
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation, Option
@@ -54,7 +55,7 @@ class Backup(NamedTuple):
 def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: Path) -> Backup:
     """Return the backup that replaces the *seated* data, with temporary files in *folder*. Raises ArchiveError."""
     (source,), warnings = given.words, list[str]()
-    path, snapshot, cluster_ids = Path(source), folder / "snapshot", seated.cluster_ids
+    path, snapshot, cluster_ids = Path(read_path(source, is_written=False)[0]), folder / "snapshot", seated.cluster_ids
 
     def unless_running(found: Predecessor | None) -> Predecessor | None:
         if found is not None and runs_elsewhere(found, config.seats.members):

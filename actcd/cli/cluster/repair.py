@@ -50,6 +50,7 @@ from actcd.daemon.process.rlimit import raise_limit_fully
 from actcd.daemon.seats.folder import Ids, SeatFolder
 from actcd.daemon.seats.new_ids import draw_ids, random_id
 from actcd.files.filesystem import PosixFileSystem
+from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -162,7 +163,7 @@ def _undoing(given: Invocation, aside: Path | None, better: str) -> str:
         return f"This member had no data. To undo this restore, {elsewhere}." if better else "This member had no data."
     # A seat that still runs 0.2.0 names the folder itself, a moment later.
     aside = min((each for each in aside.parent.glob("[0-9]*") if each >= aside), default=aside)
-    file = [f"--config-file={Path(given[CONFIG_FILE]).expanduser().absolute()}"] if given[CONFIG_FILE] else []
+    file = [f"--config-file={Path(given[CONFIG_FILE]).absolute()}"] if given[CONFIG_FILE] else []
     omitted = (*BACKUP_FLAGS, _YES, _BUMP, _TIMEOUT, CONFIG_FILE)
     command = given.with_words([str(aside.absolute())]).command_line(*file, without=omitted)
     if better:
@@ -322,6 +323,7 @@ REPAIRS: Final = (
                 "BACKUP",
                 "A snapshot file, a data directory that is not in use, such as DATA_DIR/aside/TIME, or an archive: a "
                 "folder, s3://BUCKET/PREFIX, gs:// or az://",
+                kind=Input.PLACE,
             ),
         ),
         (*BACKUP_FLAGS, _YES, _BUMP, _TIMEOUT),

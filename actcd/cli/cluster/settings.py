@@ -15,13 +15,17 @@ from actcd.config.load import load
 from actcd.core.printable import printable
 from actcd.core.seats.survey import names
 from actcd.daemon.process.system import THIS_MACHINE
+from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation
     from actcd.config.schema import Config
 
 CONFIG_FILE = text_option(
-    "config-file", "The members' configuration file; by default ETCD_CONFIG_FILE", placeholder="FILE"
+    "config-file",
+    "The members' configuration file; by default ETCD_CONFIG_FILE",
+    placeholder="FILE",
+    kind=Input.READ_PATH,
 )
 _MEMBERS = text_option("members", "The list, as name=URL,name=URL, if there is no file and no peer TLS")
 _NAME = text_option("name", "This member's name, if that is not its host name")

@@ -16,6 +16,7 @@ from actcd.config.load import SystemInfo, file_path, load
 from actcd.config.value_types import SWITCH
 from actcd.core.secret import without_secrets
 from actcd.daemon.process.system import THIS_MACHINE
+from actcd.inputs.kinds import Input, read_input
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -164,7 +165,7 @@ def _check_config_command(rest: Sequence[str], environ: Mapping[str, str]) -> Co
     _, given = asked
     paths = [*given.words, given[FILE]] if FILE in given else list(given.words)
     if not paths and (path := environ.get("ETCD_CONFIG_FILE")):
-        paths = [path]
+        paths = [read_input(Input.READ_PATH, path)[0]]
     if len(paths) != 1:
         return usage
     return CheckConfig(paths[0], given[STRICT], given[SEAT] or environ.get("ETCD_NAME", ""))

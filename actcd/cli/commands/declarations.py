@@ -11,11 +11,13 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from actcd.cli.names import CHECK_CONFIG
 from actcd.cli.tools.commands import BadArguments, BadFlag, Command, HelpWanted, Option, Word, help_of, read, switch
+from actcd.cli.tools.output import put_warnings
 from actcd.config.flags import CONFIG_FILE_FLAG, VERSION_FLAG
 from actcd.config.gateway import GatewayFlags
 from actcd.config.grpc_proxy import ProxyFlags
 from actcd.config.schema import DECLARED
-from actcd.config.value_types import DURATION_S, TEXT
+from actcd.config.value_types import DURATION_S, READ_PATH
+from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -24,13 +26,25 @@ if TYPE_CHECKING:
 
 Flags = TypeVar("Flags", GatewayFlags, ProxyFlags)
 
+_PROTECTIONS: Final = {
+    "cert-file": "it does not turn TLS on",
+    "trusted-ca-file": "no CA of your own verifies certificates",
+    "client-crl-file": "revoked certificates are accepted",
+    "listen-cipher-suites": "all cipher suites are offered",
+    "cacert": "no CA of your own verifies the members",
+    "namespace": "clients reach all keys",
+}
+"""What an empty flag of a proxy means. An unset variable of the shell leaves such a flag."""
+
 
 def _option(name: str, kind: ValueType[Any], default: Any, meaning: str, **more: Any) -> Option[Any]:
     choices = tuple(filter(None, kind.name.split("|"))) if "|" in kind.name else ()
     value = "DURATION" if kind is DURATION_S else "NUMBER" if isinstance(default, int) else "TEXT"
     placeholder = {"dir": "DIR", "file": "FILE"}.get(name.rpartition("-")[2], value)
     more.setdefault("shown_default", kind.to_text(default))
-    return Option(name, kind.from_text, default, meaning, placeholder, choices, is_switch=kind.is_switch, **more)
+    return Option(
+        name, kind.from_text, default, meaning, placeholder, choices, is_switch=kind.is_switch, kind=kind.input, **more
+    )
 
 
 def _proxy(name: str, meaning: str, flags: type[Flags]) -> Command:
@@ -51,11 +65,17 @@ GRPC_PROXY: Final = _proxy(
 )
 STRICT: Final = switch("strict", "Also fail on keys that are ignored, such as misspelt ones, and on doubtful values")
 SEAT: Final = Option("name", str, "", "The entry of `members` to check it for; by default that of this host", "NAME")
-FILE: Final = Option(CONFIG_FILE_FLAG, str, "", "The configuration file, in place of the argument", "FILE")
+FILE: Final = Option(
+    CONFIG_FILE_FLAG, str, "", "The configuration file, in place of the argument", "FILE", kind=Input.READ_PATH
+)
 CHECK: Final = Command(
     CHECK_CONFIG,
     "Load a configuration file like a start, and report all errors and warnings.",
-    words=(Word("FILE", "The configuration file; by default that of ETCD_CONFIG_FILE", optional=True),),
+    words=(
+        Word(
+            "FILE", "The configuration file; by default that of ETCD_CONFIG_FILE", optional=True, kind=Input.READ_PATH
+        ),
+    ),
     options=(STRICT, SEAT, FILE),
 )
 
@@ -68,7 +88,7 @@ def member() -> Command:
     )
     options = (
         *(_option(s.name, s.kind, s.default, s.meaning, shown_default=s.default_text, section=t) for s, t in settings),
-        _option(CONFIG_FILE_FLAG, TEXT, "", from_file, section="Other"),
+        _option(CONFIG_FILE_FLAG, READ_PATH, "", from_file, section="Other"),
         replace(switch(VERSION_FLAG, "Print the version and exit."), section="Other"),
     )
     meaning = (
@@ -84,7 +104,8 @@ def read_start(proxy: Command, flags: type[Flags], arguments: Sequence[str]) -> 
     As in etcd, flags may precede the word `start`, and further words are ignored.
     """
     start, path = proxy.command("start"), f"actcd {proxy.name}"
-    asked = read(replace(start, name=proxy.name, words=(Word("", "", optional=True, repeated=True),)), arguments)
+    any_words = (Word("", "", optional=True, repeated=True),)
+    asked = read(replace(start, name=proxy.name, words=any_words, ignores_words=True), arguments)
     if isinstance(asked, HelpWanted) or not arguments:
         return HelpWanted(help_of(start, f"{path} start"))
     _, given = asked
@@ -94,4 +115,10 @@ def read_start(proxy: Command, flags: type[Flags], arguments: Sequence[str]) -> 
     values = flags(*(given[option] for option in start.options))
     for refusal in values.refusals():
         raise BadArguments(refusal)
+    empty = [
+        option for option in start.options if option in given and option.name in _PROTECTIONS and not given[option]
+    ]
+    put_warnings(
+        *given.doubts, *(f"--{option.name}: it has no value, so {_PROTECTIONS[option.name]}" for option in empty)
+    )
     return values

@@ -10,6 +10,7 @@ from __future__ import annotations
 import shlex
 import textwrap
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import groupby
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
@@ -20,6 +21,9 @@ from actcd.config.arguments import Word as ArgumentWord
 from actcd.config.booleans import parse_bool
 from actcd.config.durations import parse_duration_s
 from actcd.config.errors import BadValue
+from actcd.config.whole_numbers import INT64_MAX, parse_number
+from actcd.inputs.kinds import Input, read_input
+from actcd.inputs.slips import LONG_DASHES
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -64,6 +68,8 @@ class Option(Generic[T]):
     """Heading in the help."""
     has_effect: bool = True
     """Shown in docs/compatibility.md."""
+    kind: Input = Input.TEXT
+    """Selects the reader that the parsed value goes through."""
 
     def spelled(self) -> str:
         """Return the flag in the format of the help."""
@@ -81,6 +87,7 @@ class Word:
     choices: tuple[str, ...] = ()
     repeated: bool = False
     """Whether it can be repeated.  Only for the last word."""
+    kind: Input = Input.TEXT
 
 
 @dataclass(frozen=True)
@@ -103,6 +110,8 @@ class Command:
     """Global flags that a command on files accepts, with any value. Help and completion do not list them."""
     is_listing: bool = False
     """Whether it only lists data, so that it has succeeded if its reader leaves early, as ``head`` does."""
+    ignores_words: bool = False
+    """Whether it accepts any words, as etcd's proxies do. A flag with a long dash is then a doubt, not an error."""
 
     @property
     def all_options(self) -> tuple[Option[Any], ...]:
@@ -135,6 +144,8 @@ class Invocation:
         self.words = tuple(words)
         self.program = tuple(program)
         self._values = values
+        self.doubts: list[str] = []
+        """Warnings about values that are probably mistyped, each with the name of its flag or word."""
 
     def __getitem__(self, option: Option[T]) -> T:
         """Return the value of *option*, or its default."""
@@ -158,7 +169,7 @@ class Invocation:
         omitted = {"--password", "--auth-jwt-token", *(f"--{option.name}" for option in without)}
         kept = [each for each in self._typed if each.partition("=")[0] not in omitted]
         kept = [each.partition(":")[0] if each.startswith("--user=") else each for each in kept]
-        if any(word.startswith("-") for word in self.words):
+        if any(word.startswith(("-", *LONG_DASHES)) for word in self.words):
             return shlex.join([*kept, *flags, "--", *self.words])
         return shlex.join(sorted([*kept, *flags, *self.words], key=lambda each: each.startswith("-")))
 
@@ -195,6 +206,7 @@ def read(
     program: list[str] = []
     values: dict[str, Any] = {}
     typed: dict[str, str] = {}
+    doubts: list[str] = []
     accepted = command.ignored + command.all_options
     options = {name: option for option in accepted for name in (option.name, option.short) if name}
 
@@ -211,6 +223,10 @@ def read(
     for given in _split(rest, options):
         if isinstance(given, ArgumentWord):
             (program if given.follows_dashes and command.runs_program else words).append(given.text)
+            if not given.follows_dashes and (slip := _long_dash(given.text, options)):
+                if not command.ignores_words:
+                    raise BadFlag(f"{slip}, or put -- before it if it is no flag")
+                doubts.append(f"{slip}, because it is ignored")
             continue
         argument, name, text = given
         if argument in _HELP:
@@ -226,6 +242,15 @@ def read(
     for name, text in (defaults or {}).items():
         if name in options and name not in values and _takes_default(command, options[name], text):
             take(options[name], text)
+    _check_complete(command, path, words, values)
+    doubts += _read_inputs(command, words, values)
+    invocation = Invocation(words, values, program, [*path.split(), *typed.values()])
+    invocation.doubts = doubts
+    return command, invocation
+
+
+def _check_complete(command: Command, path: str, words: Sequence[str], values: Mapping[str, Any]) -> None:
+    """Raise BadArguments unless the command has its required flags, and the words that it takes."""
     missing = [f'"{option.name}"' for option in command.all_options if option.is_needed and option.name not in values]
     if missing:
         raise BadArguments(f"required flag(s) {', '.join(missing)} not set; see '{path} --help'")
@@ -237,7 +262,28 @@ def read(
     for word, text in zip(command.words, words, strict=False):
         if word.choices and text not in word.choices:
             raise BadArguments(f'invalid argument "{text}" for {word.name}: expected one of {", ".join(word.choices)}')
-    return command, Invocation(words, values, program, [*path.split(), *typed.values()])
+
+
+def _read_inputs(command: Command, words: list[str], values: dict[str, Any]) -> Iterator[str]:
+    """Replace *words* and *values* by what they mean according to their kinds, and yield the doubts."""
+    for option in command.all_options:
+        if option.name in values:
+            values[option.name], doubt = read_input(option.kind, values[option.name])
+            if doubt:
+                yield f"--{option.name}: {doubt}"
+    for position, word in enumerate(command.words[: len(words)]):
+        words[position], doubt = read_input(word.kind, words[position])
+        if doubt:
+            yield f"{word.name}: {doubt}"
+
+
+def _long_dash(word: str, options: Mapping[str, Option[Any]]) -> str:
+    """Return a message if *word* is a flag whose hyphens a word processor has replaced; otherwise an empty text."""
+    flag = word.partition("=")[0]
+    name = flag.lstrip(f"-{LONG_DASHES}")
+    if name == flag or not (name in options or name == "help"):
+        return ""
+    return f"{flag} begins with a long dash: write {'-' if len(name) == 1 else '--'}{name}"
 
 
 def _takes_default(command: Command, option: Option[Any], text: str) -> bool:
@@ -337,10 +383,16 @@ def _shown_word(word: Word) -> str:
 
 
 def text_option(
-    name: str, meaning: str, default: str = "", placeholder: str = "TEXT", *, is_needed: bool = False
+    name: str,
+    meaning: str,
+    default: str = "",
+    placeholder: str = "TEXT",
+    *,
+    is_needed: bool = False,
+    kind: Input = Input.TEXT,
 ) -> Option[str]:
     """Return an option with any text as its value."""
-    return Option(name, str, default, meaning, placeholder, is_needed=is_needed)
+    return Option(name, str, default, meaning, placeholder, is_needed=is_needed, kind=kind)
 
 
 def switch(name: str, meaning: str, default: bool = False) -> Option[bool]:
@@ -355,20 +407,14 @@ def switch(name: str, meaning: str, default: bool = False) -> Option[bool]:
     return Option(name, read_switch, default, meaning, is_switch=True)
 
 
-def number_option(name: str, meaning: str, default: int = 0) -> Option[int]:
-    """Return an option whose value is an integer of at least 0."""
-
-    def read_number(text: str) -> int:
-        if not text.isascii() or not text.isdigit():
-            raise BadValue("expected a whole number")
-        return int(text)
-
-    return Option(name, read_number, default, meaning, "NUMBER")
+def number_option(name: str, meaning: str, default: int = 0, *, most: float = INT64_MAX) -> Option[int]:
+    """Return an option whose value is an integer from 0 to *most*."""
+    return Option(name, partial(parse_number, most=most), default, meaning, "NUMBER", kind=Input.NUMBER)
 
 
 def duration_option(name: str, meaning: str, default: T) -> Option[float | T]:
     """Return an option whose value is a duration such as 5s, in seconds."""
-    return Option(name, parse_duration_s, default, meaning, "DURATION")
+    return Option(name, parse_duration_s, default, meaning, "DURATION", kind=Input.DURATION)
 
 
 def choice_option(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
 import sys
 import time
 from contextlib import suppress
@@ -13,18 +12,20 @@ from typing import TYPE_CHECKING, Final
 from yaml import YAMLError
 
 from actcd.cli.tools.commands import BadArguments, Command, number_option, text_option
+from actcd.cli.tools.dev_program import run_to_its_end
 from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import put_line
-from actcd.waiting import SIGNAL_POLL_S, wait_interruptibly
+from actcd.inputs.kinds import Input
+from actcd.waiting import SIGNAL_POLL_S
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
-
     from actcd.cli.tools.commands import Invocation
 
-MEMBERS: Final = number_option("members", "Number of members", 3)
-CONTROL: Final = number_option("control", "Port of the control API on 127.0.0.1; 0 selects a free one")
-DATA: Final = text_option("data", "YAML file with the initial keys and values", placeholder="FILE")
+MEMBERS: Final = number_option("members", "Number of members", 3, most=100)
+CONTROL: Final = number_option("control", "Port of the control API on 127.0.0.1; 0 selects a free one", most=65535)
+DATA: Final = text_option(
+    "data", "YAML file with the initial keys and values", placeholder="FILE", kind=Input.READ_PATH
+)
 
 
 def _serve(given: Invocation) -> None:
@@ -45,7 +46,7 @@ def _serve(given: Invocation) -> None:
         variables = {"ACTCD_CONTROL": control.url, **variables_for(endpoints, os.environ)}
         if given.program:
             environ = {name: value for name, value in (os.environ | variables).items() if variables.get(name) != ""}
-            sys.exit(_run(given.program, environ))
+            sys.exit(run_to_its_end(given.program, environ))
         # Not for programs: etcdctl fails if a variable and a flag contradict each other.
         variables["ETCDCTL_ENDPOINTS"] = endpoints
         put_line("\n".join(f"export {name}={value}" for name, value in variables.items()))
@@ -53,15 +54,6 @@ def _serve(given: Invocation) -> None:
         with suppress(KeyboardInterrupt):
             while True:  # signal.pause() would miss a signal that another thread receives
                 time.sleep(SIGNAL_POLL_S)
-
-
-def _run(program: Sequence[str], environ: Mapping[str, str]) -> int:
-    """Return the exit code of *program*.  After a signal, kill it and raise KeyboardInterrupt."""
-    with subprocess.Popen(program, env=environ) as process:  # noqa: S603 - its user's own
-        try:
-            return wait_interruptibly(process.wait, subprocess.TimeoutExpired)
-        finally:
-            process.kill()
 
 
 DEV = Command(
@@ -76,5 +68,6 @@ DEV = Command(
         "actcd dev --control 2378 &",
         "curl -X POST 127.0.0.1:2378/members/leader/kill",
     ),
-    runs_program="Program to run with the cluster, which ends with it; it gets ETCD_ENDPOINTS and ACTCD_CONTROL",
+    runs_program="Program to run with the cluster, which ends with it; it gets ETCD_ENDPOINTS and ACTCD_CONTROL. "
+    "After Ctrl-C or SIGTERM it may clean up; a second signal kills it",
 )

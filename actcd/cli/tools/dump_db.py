@@ -23,6 +23,7 @@ from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.printable import printable
 from actcd.core.sizes import human_size
 from actcd.core.version import STORAGE_VERSION
+from actcd.inputs.kinds import Input
 from actcd.storage.bbolt.export import KEY_BUCKET
 from actcd.storage.bbolt.reader import BoltFile, HashCheck
 
@@ -146,7 +147,7 @@ def _hash(given: Invocation) -> None:
             put_line(f"db path: {place.store}\nHash: {crc}")
 
 
-_PATH = Word("PATH", "A data directory of actcd or etcd, a store in it, or a snapshot")
+_PATH = Word("PATH", "A data directory of actcd or etcd, a store in it, or a snapshot", kind=Input.READ_PATH)
 
 DUMP_DB = Command(
     "dump-db",

@@ -10,6 +10,7 @@ import sys
 from bisect import bisect_left
 from contextlib import suppress
 from dataclasses import dataclass, field
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,6 +21,7 @@ from actcd.cli.tools.requests import as_json, describe_request, kind_of, request
 from actcd.core.raft.messages import NO_NODE
 from actcd.files.filesystem import PosixFileSystem
 from actcd.files.streams import read_file
+from actcd.inputs.kinds import Input
 from actcd.wal.codec import Metadata, decode_entry, decode_hard_state, decode_metadata, decode_snapshot_record
 from actcd.wal.errors import WalCorrupt, WalHole
 from actcd.wal.holes import was_synced
@@ -36,9 +38,9 @@ if TYPE_CHECKING:
     from actcd.wal.record import Record
     from actcd.wal.segment import SegmentName
 
-_WAL_DIR = text_option("wal-dir", "Directory of the log; PATH/member/wal if not given", "", "DIR")
-_START = number_option("start-index", "Index of the first entry to show; the oldest if not given")
-_END = number_option("end-index", "Index after the last entry to show")
+_WAL_DIR = text_option("wal-dir", "Directory of the log; PATH/member/wal if not given", "", "DIR", kind=Input.READ_PATH)
+_START = number_option("start-index", "Index of the first entry to show; the oldest if not given", most=inf)
+_END = number_option("end-index", "Index after the last entry to show", most=inf)
 _TYPES = text_option(
     "entry-type", "Show only these, such as put,txn,conf_change,noop (the names in the column REQUEST)", "", "NAME,..."
 )
@@ -249,7 +251,7 @@ DUMP_LOG = Command(
     "--values, passwords and tokens never. Also reads the log of an etcd, and of a running member. Changes nothing. "
     "A damaged log is shown up to the damage.",
     _dump,
-    (Word("PATH", "A data directory, or a folder with .wal files", optional=True),),
+    (Word("PATH", "A data directory, or a folder with .wal files", optional=True, kind=Input.READ_PATH),),
     (_WAL_DIR, _START, _END, _TYPES, _VALUES, _RAW, _WRITE_OUT),
     is_listing=True,
     examples=(

@@ -17,6 +17,7 @@ from actcd.cli.tools.offline import LOCK_TIMEOUT, NotUsable, locate_store, lock_
 from actcd.cli.tools.output import Progress, put_line, table
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
+from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation
@@ -75,7 +76,7 @@ HASHKV = Command(
     "their hashes are equal at the same revision and compact revision. The member must not run; for a running one, "
     "use 'actcd endpoint hashkv'. Changes nothing.",
     _hashkv,
-    (Word("PATH", "A data directory of actcd or etcd, a store in it, or a snapshot"),),
+    (Word("PATH", "A data directory of actcd or etcd, a store in it, or a snapshot", kind=Input.READ_PATH),),
     (_REVISION, _WRITE_OUT, LOCK_TIMEOUT),
     examples=("actcd hashkv default.etcd", "actcd hashkv backup.db --rev 1000 -w json"),
 )

@@ -36,6 +36,7 @@ from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.messages import EntryType
 from actcd.core.version import STORAGE_VERSION
+from actcd.inputs.kinds import Input
 from actcd.wal.errors import WalCorrupt
 
 if TYPE_CHECKING:
@@ -47,11 +48,13 @@ OLDEST = Version(3, 5)
 NEWEST = Version(3, 7)
 _NOTES_VERSION_SINCE = Version(3, 6)
 _FORM = re.compile(r"[0-9]+\.[0-9]+", re.ASCII)
-_DATA_DIR = text_option("data-dir", "The data directory", placeholder="DIR", is_needed=True)
+_DATA_DIR = text_option("data-dir", "The data directory", placeholder="DIR", is_needed=True, kind=Input.READ_PATH)
 _TARGET: Option[str] = text_option("target-version", "Target storage version, such as 3.6", "", "X.Y")
 _FORCE = switch("force", "Continue if a check of the version fails, or if keys of the v2 API would be lost")
 _TO = choice_option("to", "Convert the data directory for this server", ("etcd", "actcd"), "")
-_OUTPUT = text_option("output-dir", "Output directory of --to; in place if not given", "", "DIR")
+_OUTPUT = text_option(
+    "output-dir", "Output directory of --to; in place if not given", "", "DIR", kind=Input.WRITTEN_PATH
+)
 
 
 def _migrate(given: Invocation) -> None:

@@ -27,6 +27,7 @@ from actcd.files.errors import naming
 from actcd.files.filesystem import DISK, exists, files_in
 from actcd.files.streams import copy_file
 from actcd.files.unfinished import unfinished_folder
+from actcd.inputs.kinds import Input
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.reader import HashCheck
 from actcd.storage.leveldb import RECORDS_FOLDER, open_leveldb
@@ -44,7 +45,9 @@ if TYPE_CHECKING:
 LOCK_TIMEOUT = duration_option(
     "timeout", "How long to wait for another process that uses the data; 0 waits without limit", 2.0
 )
-WAL_DIR = text_option("wal-dir", "Directory of its log; DATA-DIR/member/wal if not given", "", "DIR")
+WAL_DIR = text_option(
+    "wal-dir", "Directory of its log; DATA-DIR/member/wal if not given", "", "DIR", kind=Input.READ_PATH
+)
 UTL_FORMATS = ("simple", "json", "fields", "table", "protobuf")
 """etcdutl accepts these for each command."""
 UNUSED_FORMAT = without_effect(write_out(*UTL_FORMATS))

@@ -113,3 +113,9 @@ def table(names: Sequence[str], rows: Sequence[Sequence[str]], left: Sequence[in
 def put_line(text: str) -> None:
     """Print *text* and a newline."""
     sys.stdout.write(f"{text}\n")
+
+
+def put_warnings(*texts: str) -> None:
+    """Print each of *texts* as a warning on standard error."""
+    for text in texts:
+        sys.stderr.write(f"Warning: {text}\n")

@@ -12,6 +12,7 @@ from actcd.cli.tools.commands import BadArguments, number_option, switch, text_o
 from actcd.cli.tools.output import put_line
 from actcd.config.errors import BadValue
 from actcd.config.urls import parse_initial_cluster, parse_urls
+from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
     from actcd.cli.data.restore import Restored
@@ -20,8 +21,10 @@ if TYPE_CHECKING:
 DEFAULT_NAME: Final = "default"
 DEFAULT_PEER_URLS: Final = "http://localhost:2380"
 
-DATA_DIR = text_option("data-dir", "Directory to create; NAME.etcd if not given", "", "DIR")
-WAL_DIR = text_option("wal-dir", "Directory of the log to create; DATA-DIR/member/wal if not given", "", "DIR")
+DATA_DIR = text_option("data-dir", "Directory to create; NAME.etcd if not given", "", "DIR", kind=Input.WRITTEN_PATH)
+WAL_DIR = text_option(
+    "wal-dir", "Directory of the log to create; DATA-DIR/member/wal if not given", "", "DIR", kind=Input.WRITTEN_PATH
+)
 NAME = text_option("name", "Name of this member", DEFAULT_NAME)
 INITIAL_CLUSTER = text_option(
     "initial-cluster", "All members of the new cluster", f"{DEFAULT_NAME}={DEFAULT_PEER_URLS}", "NAME=URL,..."

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import signal
 from dataclasses import replace
+from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -33,6 +34,7 @@ from actcd.cli.tools.restoring import BUMP_FLAGS, MEMBER_FLAGS, put_restored, re
 from actcd.core.sizes import human_size
 from actcd.daemon.process.rlimit import raise_limit_fully
 from actcd.files.filesystem import PosixFileSystem, files_in
+from actcd.inputs.kinds import Input
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.status import read_status
 from actcd.storage.schema import StorageError
@@ -43,9 +45,15 @@ if TYPE_CHECKING:
 
 _WRITE_OUT = write_out("simple", "json", "fields", "table")
 _COMMAND_TIMEOUT = replace(COMMAND_TIMEOUT, default=0.0, meaning="Time limit of the whole command; none if not given")
-_DATA_DIR = text_option("data-dir", "Read this data directory of a stopped member instead of an endpoint", "", "DIR")
-_WAL_DIR = text_option("wal-dir", "With --data-dir: the directory of the log, if it is elsewhere", "", "DIR")
-_END_INDEX = number_option("end-index", "With --data-dir: leave out this entry of the log, and all later ones")
+_DATA_DIR = text_option(
+    "data-dir", "Read this data directory of a stopped member instead of an endpoint", "", "DIR", kind=Input.READ_PATH
+)
+_WAL_DIR = text_option(
+    "wal-dir", "With --data-dir: the directory of the log, if it is elsewhere", "", "DIR", kind=Input.READ_PATH
+)
+_END_INDEX = number_option(
+    "end-index", "With --data-dir: leave out this entry of the log, and all later ones", most=inf
+)
 _WITHOUT_LOG = switch("without-log", "With --data-dir: save only the store, if the log is damaged or lost")
 
 _SKIP_HASH = switch("skip-hash-check", "Accept a file without a hash, such as a copied database")
@@ -146,7 +154,7 @@ def _restore(given: Invocation) -> None:
     put_restored(given.words[0], options, restored)
 
 
-_FILE = Word("FILE", "The snapshot")
+_FILE = Word("FILE", "The snapshot", kind=Input.READ_PATH)
 
 SNAPSHOT = Command(
     "snapshot",
@@ -161,7 +169,7 @@ SNAPSHOT = Command(
             "command names the entries that it lacks. If the log is damaged or lost, --without-log saves the store "
             "alone, which may lack the last writes. The data directory is only read.",
             _save,
-            (_FILE,),
+            (replace(_FILE, kind=Input.WRITTEN_PATH),),
             (_COMMAND_TIMEOUT, _DATA_DIR, _WAL_DIR, _END_INDEX, _WITHOUT_LOG),
             examples=(
                 "actcd snapshot save backup.db",

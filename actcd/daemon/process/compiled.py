@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 ROOT: Final = Path(__file__).parents[2]
 """Directory of the package actcd."""
-PACKAGES: Final = ("actors", "client", "core", "files", "net", "proto", "services", "storage", "wal")
+PACKAGES: Final = ("actors", "client", "core", "files", "inputs", "net", "proto", "services", "storage", "wal")
 """The sources of the library: the packages of compiled modules, and all packages that they may import."""
 
 GROUP: Final = "actcd"

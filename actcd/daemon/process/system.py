@@ -6,26 +6,18 @@ import ipaddress
 import os
 import socket
 import time
-from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from pathlib import Path
 from typing import Final
 
 from actcd.config.image import Container
 from actcd.config.load import SystemInfo
+from actcd.inputs.files import read_text
+from actcd.inputs.paths import working_folder
 
 _MCL_CURRENT, _MCL_FUTURE, _MCL_ONFAULT = 1, 2, 4
 """Flags of Linux' mlockall(2)."""
 
 _ELSEWHERE = ("192.0.2.1", 9)  # reserved for documentation (RFC 5737)
-
-
-def _read_text(path: str) -> str:
-    return decode_text(Path(path).read_bytes())
-
-
-def decode_text(content: bytes) -> str:
-    """Return the text of a file in UTF-8, or in UTF-16 if it begins with a byte-order mark, as editors write it."""
-    return content.decode("utf-16" if content.startswith((BOM_UTF16_LE, BOM_UTF16_BE)) else "utf-8-sig")
 
 
 def _last_seat(data_dir: str) -> str:
@@ -77,7 +69,11 @@ def lock_memory() -> None:
 
 
 THIS_MACHINE = SystemInfo(
-    read_text=_read_text, default_host=_default_host, last_seat=_last_seat, container=_container()
+    read_text=read_text,
+    default_host=_default_host,
+    last_seat=_last_seat,
+    container=_container(),
+    working_dir=working_folder,
 )
 
 

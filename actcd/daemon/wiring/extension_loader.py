@@ -16,10 +16,12 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.config.extensions import GuardPolicy
 from actcd.config.slips import doubtful_value
+from actcd.inputs.files import DATA_BYTES_MAX, read_bytes
+from actcd.inputs.slips import prefix_doubt
 from actcd.services.extension_routes import method_fault, page_fault
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Mapping, Sequence
+    from collections.abc import Container, Iterator, Mapping, Sequence
     from types import ModuleType
 
     from actcd.actors.extensions.actor import ExtensionActor
@@ -102,7 +104,7 @@ def notes_of(extensions: Sequence[Extension]) -> list[ConfigWarning]:
 
 def _content(path: Path) -> bytes | None:
     try:
-        return path.read_bytes()
+        return read_bytes(path, DATA_BYTES_MAX)
     except OSError:
         return None
 
@@ -144,7 +146,7 @@ def _found(entry: ExtensionEntry, make: type, taken_names: Container[str]) -> Ex
             f"{class_name} is not an extension: it must inherit from actcd.extension.ExtensionActor"
         )
     try:
-        with recording() as recorded:
+        with recording(entry.working_dir) as recorded:
             options, create = read_constructor(make, entry.options)
         declared = read_declarations(make, options)
     except (OptionsError, DeclarationError) as refused:
@@ -155,8 +157,16 @@ def _found(entry: ExtensionEntry, make: type, taken_names: Container[str]) -> Ex
         raise ExtensionLoadError(f"the key guard has no effect, because {class_name} guards nothing")
     names = chain([make.__name__], (f"{make.__name__}-{number}" for number in count(2)))
     name = next(name for name in names if name not in taken_names)
-    notes = tuple(doubtful_value(key="extensions", actor=entry.actor, reason=reason) for reason in recorded.warnings)
+    reasons = (*recorded.warnings, *_guard_doubts(declared, recorded.warnings))
+    notes = tuple(doubtful_value(key="extensions", actor=entry.actor, reason=reason) for reason in reasons)
     return Extension(name, entry.actor, make, create, options, declared, entry, recorded.files, notes)
+
+
+def _guard_doubts(declared: Declared, known: Sequence[str]) -> Iterator[str]:
+    """Yield the doubts about guarded prefixes, except for those that an option has caused already."""
+    for prefix, name in declared.guards:
+        if (doubt := prefix_doubt(prefix.decode(errors="replace"))) and not any(doubt in each for each in known):
+            yield f"the guard {name}: {doubt}"
 
 
 def _reserve_paths(extension: Extension, taken: dict[str, str]) -> None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from actcd.config.auth import SIMPLE_TTL_S, parse_token_options
 from actcd.core.auth.tokens import SimpleTokens
 from actcd.core.secret import shown_path
+from actcd.inputs.files import read_bytes
 from actcd.services.tokens.provider import JwtKeyError, NopTokenProvider, SimpleTokenProvider
 
 if TYPE_CHECKING:
@@ -89,6 +90,6 @@ def _content(option: str, path: str) -> bytes:
     if not path:
         return b""
     try:
-        return Path(path).read_bytes()
+        return read_bytes(path)
     except OSError as error:
         raise JwtKeyError(f"auth: {option} {shown_path(path)} cannot be read: {error.strerror}") from error

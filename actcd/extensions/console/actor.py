@@ -15,7 +15,7 @@ import json
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
+from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple, final
 
 from actcd.actors.messages.extension import PeerStatus
 from actcd.extension import (
@@ -38,6 +38,7 @@ from actcd.extensions.console.overview import UNWATCHED_S, Overview
 from actcd.extensions.console.pages import Pages
 from actcd.extensions.console.pending import PendingRequests, Timeout, Visitor
 from actcd.extensions.console.usage import load, space
+from actcd.inputs.kinds import Input
 from actcd.proto import rpc_pb2 as pb
 
 if TYPE_CHECKING:
@@ -79,10 +80,10 @@ class ConsoleOptions:
     hosts: tuple[str, ...] = ()
     """Host names under which browsers can open the console, besides localhost and addresses.  With TLS any name
     works."""
-    trusted_ca_file: str = ""
+    trusted_ca_file: Annotated[str, Input.READ_PATH] = ""
     """This and the next two are used for https:// client URLs of other members."""
-    cert_file: str = ""
-    key_file: str = ""
+    cert_file: Annotated[str, Input.READ_PATH] = ""
+    key_file: Annotated[str, Input.READ_PATH] = ""
 
 
 class TakeSample(NamedTuple):

@@ -14,6 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
+from actcd.inputs.files import read_utf8
 from actcd.net.tls.certificates import NOT_ALLOWED, RevocationList, UnreadableList, is_allowed
 from actcd.net.tls.internals import StandardContext
 from actcd.net.tls.leniency import allow_ecdsa_suites
@@ -282,7 +283,7 @@ class ReloadingValue(Generic[T]):
             if (path := self._files.trusted_ca) is not None and path.is_file():
                 from actcd.net.tls.chains import unusable_authorities
 
-                for why in unusable_authorities(blocks(path.read_bytes(), CERTIFICATE)):
+                for why in unusable_authorities(blocks(read_utf8(path), CERTIFICATE)):
                     self._log.warning("a TLS file has a certificate that handshakes reject", path=str(path), reason=why)
 
 
@@ -370,7 +371,7 @@ def _decision(
 
 def _read_authorities(files: TlsFiles) -> bytes | None:
     try:
-        return None if files.trusted_ca is None else files.trusted_ca.read_bytes()
+        return None if files.trusted_ca is None else read_utf8(files.trusted_ca)
     except OSError as error:
         raise _unreadable(files, error) from error
 
@@ -404,7 +405,7 @@ def _apply_settings(context: ssl.SSLContext, files: TlsFiles) -> None:
 
 def _read_pair(certificate: Path, key: Path) -> Pair:
     try:
-        return Pair(certificate.read_bytes(), key.read_bytes())
+        return Pair(read_utf8(certificate), read_utf8(key))
     except OSError as error:
         raise TlsConfigurationError(f"open {error.filename}: {(error.strerror or str(error)).lower()}") from error
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple, Self
 from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.files.checksums import TABLE_END_BYTES, Checksums
 from actcd.files.filesystem import DISK
+from actcd.storage.bbolt.other_files import other_kind_of_file
 from actcd.storage.bbolt.pages import (
     BRANCH_PAGE,
     BUCKET_ELEMENT,
@@ -118,8 +119,10 @@ class BoltFile:
             self._visited = bytearray(self.meta.page_count)
             self._read_once: set[bytes] = set()
             self._buckets = self._read_buckets()
-        except BaseException:
+        except BaseException as error:
             self.close()
+            if isinstance(error, BoltError | OSError) and (what := other_kind_of_file(path)):
+                raise BoltError(f"{path} is not a snapshot: {what}") from error
             raise
 
     def __enter__(self) -> Self:

@@ -66,6 +66,8 @@ def test_each_mistake_is_logged_once():
         assert node.client.put("/flags/a", "on")
         assert [ask(node, path)[0] for path in ("/pair", "/pair", "/right", "/data")] == [200, 200, 404, 200]
         handlers = re.findall(r"handler=(\w+)", "\n".join(logged(node, "extension-mistake")))
-    assert sorted(handlers) == ["hidden_guard", "hidden_page", "item", "pair", "pattern"]
+        (doubt,) = logged(node, "config-doubtful-value")
+    assert "the guard pattern: a prefix has no wildcards" in doubt
+    assert sorted(handlers) == ["hidden_guard", "hidden_page", "item", "pair"]
     advice = [text for name, text in read_declarations(Mistaken, None).mistakes if name == "item"]
     assert advice == ["a page's path has no placeholders; use '/items/', and read request.path"] * 4

@@ -145,7 +145,7 @@ def test_variables_count_where_no_flag_is_given() -> None:
         (["member", "remove", "10000000000000000"], 128, "expecting ID in Hex"),
         (["member", "add", "infra4"], 128, '"peer-urls" not set'),
         (["downgrade", "enable"], 128, "needs VERSION"),
-        (["user", "delete", "\udcff"], 1, r"b'\xff' is not UTF-8"),
+        (["user", "delete", "\udcff"], 1, "a name or password is not UTF-8"),
         (["user", "add", ":secret"], 128, "empty user name is not allowed"),
         (["role", "grant-permission", "r", "delete", "k"], 128, "invalid permission type: delete"),
         (["role", "grant-permission", "r", "read", "k", "l", "--prefix"], 128, "too many arguments"),

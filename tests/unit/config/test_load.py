@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actcd.config.deprecated import RETIRED, RETIRED_FILE_KEYS, RETIRED_FLAGS, DeprecatedFlag
+from actcd.config.durations import EXPECTED_DURATION
 from actcd.config.errors import ConfigError
 from actcd.config.flags import FLAG_NAMES, read_flags
 from actcd.config.load import Loaded, SystemInfo, load
@@ -67,6 +68,9 @@ auto-compaction-mode: periodic
 auto-compaction-retention: "0"
 experimental-watch-progress-notify-interval: 5000000000
 """
+
+UNSIGNED = f"expected a whole number from 0 to {2**64 - 1}"
+SIGNED = f"expected a whole number from {-(2**63)} to {2**63 - 1}"
 
 
 def machine(file: str = "", host: str | None = None) -> SystemInfo:
@@ -137,11 +141,15 @@ def test_switches_take_their_value_only_with_an_equals_sign(arguments: list[str]
         (["foo"], '"foo" is not a valid flag', 1),
         (["--pre-vote", "false"], '"false" is not a valid flag', 1),
         (["--", "foo", "bar"], '"foo" is not a valid flag', 1),
-        (["--heartbeat-interval=x"], 'invalid value "x" for flag -heartbeat-interval: parse error', 2),
-        (["--max-snapshots=-1"], 'invalid value "-1" for flag -max-snapshots: parse error', 2),
+        (["--heartbeat-interval=x"], f'invalid value "x" for flag -heartbeat-interval: parse error: {UNSIGNED}', 2),
+        (["--max-snapshots=-1"], f'invalid value "-1" for flag -max-snapshots: parse error: {UNSIGNED}', 2),
         (["--pre-vote=maybe"], 'invalid boolean value "maybe" for -pre-vote: parse error', 2),
         (["--version=maybe"], 'invalid boolean value "maybe" for -version: parse error', 2),
-        (["--grpc-keepalive-interval=5"], 'invalid value "5" for flag -grpc-keepalive-interval: parse error', 2),
+        (
+            ["--grpc-keepalive-interval=5"],
+            f'invalid value "5" for flag -grpc-keepalive-interval: parse error: {EXPECTED_DURATION}',
+            2,
+        ),
         (["--extensions=x"], "flag provided but not defined: -extensions", 2),
         (
             ["--log-format=xml"],
@@ -178,8 +186,8 @@ def test_all_faults_are_reported_together() -> None:
     assert lines(refusal) == [
         "flag provided but not defined: -nope",
         f"ETCD_LOGGER: {CONFLICT}",
-        'invalid value "x" for ETCD_MAX_SNAPSHOTS: parse error',
-        'invalid value "x" for flag -max-wals: parse error',
+        f'invalid value "x" for ETCD_MAX_SNAPSHOTS: parse error: {UNSIGNED}',
+        f'invalid value "x" for flag -max-wals: parse error: {UNSIGNED}',
         'invalid value "foo" for flag -listen-peer-urls: URL scheme must be http, https, unix, or unixs: foo',
         'unknown logger option "x"',
         "--election-timeout[1000ms] should be at least as 5 times as --heartbeat-interval[300ms]",
@@ -222,7 +230,7 @@ def test_flag_and_variable_conflict_even_if_the_variable_is_empty() -> None:
 def test_bad_variables_are_refused() -> None:
     """The exit code is 1, not 2, because the command line itself is valid."""
     refusal = refused(environ={"ETCD_HEARTBEAT_INTERVAL": "x"})
-    assert lines(refusal) == ['invalid value "x" for ETCD_HEARTBEAT_INTERVAL: parse error']
+    assert lines(refusal) == [f'invalid value "x" for ETCD_HEARTBEAT_INTERVAL: parse error: {UNSIGNED}']
     assert refusal.exit_code == 1
 
 
@@ -293,7 +301,7 @@ def test_file_values_in_etcds_forms() -> None:
             ),
         ),
         ("initial-cluster-state: foo", 'initial-cluster-state=foo: unexpected clusterState "foo" (line 1)'),
-        ("heartbeat-interval: x", 'heartbeat-interval=x: expected a whole number, found the text "x" (line 1)'),
+        ("heartbeat-interval: x", f'heartbeat-interval=x: {UNSIGNED}, found the text "x" (line 1)'),
         (
             "client-transport-security: {cert-file: x}",
             "--cert-file=x: KeyFile and CertFile must both be present[key: , cert: x]",
@@ -432,7 +440,10 @@ def test_the_successor_wins_over_the_retired_name() -> None:
 @pytest.mark.parametrize(
     ("arguments", "line"),
     [
-        (["--experimental-max-learners=x"], 'invalid value "x" for flag -experimental-max-learners: parse error'),
+        (
+            ["--experimental-max-learners=x"],
+            f'invalid value "x" for flag -experimental-max-learners: parse error: {SIGNED}',
+        ),
         (["--proxy=maybe"], 'invalid value "maybe" for flag -proxy: must be one of off, readonly, on, not "maybe"'),
     ],
 )

@@ -16,6 +16,8 @@ from actcd.config.feature_gates import GATES
 from actcd.config.schema import DECLARED
 from actcd.config.urls import SCHEMES, parse_initial_cluster, parse_url, parse_urls
 
+UINT64 = 2**64 - 1
+
 
 @pytest.mark.parametrize(
     ("text", "seconds", "shown"),
@@ -48,7 +50,7 @@ def test_durations_are_gos(text: str, seconds: float, shown: str) -> None:
 )
 def test_bad_durations_are_refused(text: str) -> None:
     """Above all, a number without a unit: Go rejects it, so our file would not work for etcd."""
-    with pytest.raises(BadValue, match=r"^parse error$"):
+    with pytest.raises(BadValue, match=r"^parse error: .* unit ms, s, m or h, such as"):
         parse_duration_s(text)
 
 
@@ -119,12 +121,12 @@ def test_bad_flag_texts_name_gos_rule(kind: kinds.ValueType[Any], text: str, rul
         (kinds.TEXT, 3, "expected a text (put it into quotes), found the number 3"),
         (kinds.TEXT, True, "expected a text (put it into quotes), found the boolean true"),
         (kinds.SWITCH, "true", 'expected true or false, found the text "true"'),
-        (kinds.UNSIGNED, "100", 'expected a whole number, found the text "100"'),
-        (kinds.UNSIGNED, True, "expected a whole number, found the boolean true"),
-        (kinds.UNSIGNED, 1.5, "expected a whole number, found the number 1.5"),
-        (kinds.UNSIGNED, -1, "parse error"),
+        (kinds.UNSIGNED, "100", f'expected a whole number from 0 to {UINT64}, found the text "100"'),
+        (kinds.UNSIGNED, True, f"expected a whole number from 0 to {UINT64}, found the boolean true"),
+        (kinds.UNSIGNED, 1.5, f"expected a whole number from 0 to {UINT64}, found the number 1.5"),
+        (kinds.UNSIGNED, -1, f"parse error: expected a whole number from 0 to {UINT64}"),
         (kinds.DURATION_S, 1.5, "expected whole nanoseconds or a duration such as 5s, found the number 1.5"),
-        (kinds.DURATION_S, 2**70, "value out of range"),
+        (kinds.DURATION_S, 2**70, "value out of range: the longest duration is 2562047h"),
         (kinds.LIST, "a,b", 'expected a list of texts, found the text "a,b"'),
         (kinds.LIST, [1], "expected a text (put it into quotes), found the number 1"),
         (kinds.URLS, [1], "expected a text (put it into quotes), found the number 1"),

@@ -57,7 +57,7 @@ def test_token_options(text: str, options: TokenOptions) -> None:
 )  # fmt: skip
 def test_token_options_that_are_refused(text: str) -> None:
     """All invalid options have the same error, as in etcd."""
-    with pytest.raises(BadValue, match=r"^auth: invalid auth options$"):
+    with pytest.raises(BadValue, match=r"^auth: invalid auth options($|: ttl: )"):
         parse_token_options(text)
 
 

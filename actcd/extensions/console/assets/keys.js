@@ -165,7 +165,10 @@ export default {
           kv.lease && [", attached to ", h("a", { href: "#leases" }, `lease ${BigInt(kv.lease).toString(16)}`)], "."),
         page.session.changes && !revision && h("p", {},
           plain !== null && [h("button", { onclick: () => changing.edit(page, key, kv, plain) }, "Edit"), " "],
-          h("button", { onclick: () => changing.remove(page, key, kv) }, "Delete")),
+          h("button", { onclick: () => changing.remove(page, key, kv) }, "Delete"),
+          plain === null && h("span", { class: "quiet" }, written === null
+            ? " This value cannot be edited here, because it is not text. Use actcd put."
+            : " This value cannot be edited here, because a browser would change its line endings (CRLF). Use actcd put.")),
         h("pre", { tabindex: 0 }, text), versions, kv.version > 1 && older, archived(page, key));
     }
 

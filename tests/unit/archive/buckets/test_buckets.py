@@ -161,14 +161,16 @@ def test_a_profile_gives_credentials_and_the_region(server, monkeypatch, tmp_pat
     [
         ("ENDPOINT", "127.0.0.1:{port}", "check that the endpoint is a URL"),
         ("ENDPOINT", "http://[127.0.0.1:{port}", "check that the endpoint is a URL"),
+        ("ENDPOINT", "http://127.0.0.1:{port}\r", "AWS_ENDPOINT is"),
         ("ACCESS_KEY_ID", "key\n", "no line break"),
         ("VIRTUAL_HOSTED_STYLE_REQUEST", "maybe", '"maybe" as boolean'),
     ],
 )
-def test_a_malformed_setting_is_an_error_of_the_archive(server, monkeypatch, name, value, text):
+def test_a_malformed_setting_is_an_error_of_the_archive(server, monkeypatch, capfd, name, value, text):
     monkeypatch.setenv(f"AWS_{name}", value.format(port=server.server_port))
     with pytest.raises(ArchiveError, match=f"{URL} cannot be used: .*{text}"):
         open_objects(URL).get("a")
+    assert "panicked" not in capfd.readouterr().err
 
 
 def test_a_silent_server_is_given_up_after_the_timeout(server, monkeypatch):

@@ -1,0 +1,34 @@
+"""Passes the value of a setting through the reader of its kind, in `actcd/inputs/`."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any
+
+from actcd.config.bitnami import PASSWORD_IN_VARIABLE
+from actcd.config.validation import NOT_FILES
+from actcd.config.value_types import LOG_OUTPUTS, TOKEN_OPTIONS
+from actcd.inputs.kinds import read_input
+
+if TYPE_CHECKING:
+    from actcd.config.value_types import ValueType
+
+
+def read_setting(kind: ValueType[Any], value: Any, working_dir: str) -> tuple[Any, list[str]]:
+    """Return what the parsed *value* means, and the doubts about it."""
+    doubts: list[str] = []
+
+    def read(part: Any) -> Any:
+        meant, doubt = read_input(kind.input, part, working_dir)
+        doubts.extend(filter(None, [doubt]))
+        return meant
+
+    def read_key(found: re.Match[str]) -> str:
+        path: str = read(found[0])
+        return found[0] if "," in path or "=" in path else path  # these would end the option
+
+    if kind is LOG_OUTPUTS:
+        return tuple(sorted({each if each in NOT_FILES else read(each) for each in value})), doubts
+    if kind is TOKEN_OPTIONS:
+        return re.sub(r"(?<=-key=)[^,=]+(?=,|$)", read_key, value) if "," in value else value, doubts
+    return value if value == PASSWORD_IN_VARIABLE else read(value), doubts

@@ -1,0 +1,249 @@
+"""The boundaries of the readers, and the rules that only some inputs have."""
+
+import gzip
+import io
+import os
+import tarfile
+from codecs import BOM_UTF8
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from actcd.cli.client.program import run as run_client
+from actcd.cli.commands.declarations import GRPC_PROXY, read_start
+from actcd.cli.tools.commands import BadArguments, read
+from actcd.cli.tools.programs import TOOLS, program
+from actcd.cli.tools.programs import run as run_tool
+from actcd.config import protections
+from actcd.config.extensions import ExtensionEntry
+from actcd.config.grpc_proxy import ProxyFlags
+from actcd.config.schema import BY_NAME
+from actcd.config.slips import DOUBTFUL
+from actcd.daemon.bootstrap.root_password import read_root_password
+from actcd.daemon.embed import Node
+from actcd.daemon.wiring.extension_loader import find_extensions
+from actcd.extension import ExtensionActor, guard
+from actcd.extensions.backup import BackupActor
+from actcd.extensions.schemas import SchemaActor
+from actcd.inputs import files, paths
+from actcd.inputs.passwords import PASSWORD_BYTES_MAX, BadPassword, read_password
+from actcd.inputs.slips import LONG_DASHES
+from tests.unit.cli.command_tree import walk
+from tests.unit.inputs.listed import loaded, nested
+
+
+@pytest.fixture(autouse=True)
+def elsewhere(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+
+
+def doubts(notes):
+    return [f"{note.fields['key']}: {note.fields['reason']}" for note in notes if note.text == DOUBTFUL]
+
+
+def test_only_the_path_itself_keeps_a_folder_named_tilde_in_use(tmp_path):
+    """Another program's `./~` must not lead a member away from its data in the home folder."""
+    Path("~/certs").mkdir(parents=True)
+    assert paths.read_path("~/data", is_written=True) == (f"{tmp_path}/home/data", "")
+    Path("~/data").symlink_to("/on/a/volume/that/is/not/mounted")
+    assert paths.read_path("~/data", is_written=True)[0] == "~/data"
+
+
+def test_a_folder_named_tilde_that_cannot_be_searched_stays_in_use(tmp_path, monkeypatch):
+    def lstat(path):
+        if path not in searchable:
+            raise PermissionError
+
+    monkeypatch.setattr(os, "lstat", lstat)
+    searchable = {"~"}
+    assert paths.read_path("~/data", is_written=True)[0] == "~/data"
+    searchable = set()  # not even the working directory, as after sudo in root's home folder
+    assert paths.read_path("~/data", is_written=True)[0] == f"{tmp_path}/home/data"
+    searchable = {"/"}
+    assert paths.read_path("~/data", paths.working_folder(), is_written=True)[0].endswith("/~/data")
+
+
+def test_a_missing_file_to_read_stays_as_typed():
+    """`shown_path` would show a password that stands in place of its file, if it were below a folder."""
+    assert loaded("initial-root-password-file: hunter2").config.own.initial_root_password_file == "hunter2"
+
+
+def test_a_node_resolves_its_paths_where_it_was_created(tmp_path, monkeypatch):
+    backups = {"actor": BackupActor, "options": {"folder": "backups"}}
+    node = Node("~/data", settings={"wal-dir": "~/wal"}, extensions=[backups])
+    try:
+        monkeypatch.chdir("/")
+        config = node.config()
+    finally:
+        node.close()
+    assert (config.member.data_dir, config.member.wal_dir) == (f"{tmp_path}/home/data", f"{tmp_path}/home/wal")
+    assert find_extensions(config.own.extensions)[0].options.folder == f"{tmp_path}/backups"
+
+
+def test_a_file_may_reach_its_limit():
+    Path("file").write_bytes(b"x" * (1 << 20))
+    assert len(files.read_bytes("file", 1 << 20)) == 1 << 20
+    assert len(files.read_rest(io.BytesIO(b"x" * (1 << 20)), "pipe", 1 << 20)) == 1 << 20
+    Path("file").write_bytes(b"x" * ((1 << 20) + 1))
+    for path in ("file", "/dev/zero"):
+        with pytest.raises(OSError, match=f"the limit is 1 MiB: '{path}'"):
+            files.read_bytes(path, 1 << 20)
+
+
+def test_a_line_of_standard_input_has_a_limit(monkeypatch):
+    monkeypatch.setattr(files, "DATA_BYTES_MAX", 5)
+    lines = files.read_lines(io.BytesIO(BOM_UTF8 + b"a\nfour\nfive!\n"), "standard input")
+    assert [next(lines), next(lines)] == [b"a\n", b"four\n"]
+    with pytest.raises(OSError, match="too large"):
+        next(lines)
+
+
+PASSWORD = "s\u00e9 s\u010ame"
+"""In UTF-16, one of its characters has the byte of a line end."""
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "marked utf-16-be"])
+@pytest.mark.parametrize("form", ["{}", "{}\n", "{} \r\n", "\n\t{}\n\n", "{}\r"])
+def test_one_file_gives_one_password(encoding, form):
+    mark, _, encoding = encoding.rpartition(" ")
+    Path("file").write_bytes(("\ufeff" * bool(mark) + form.format(PASSWORD)).encode(encoding))
+    assert read_root_password(loaded("initial-root-password-file: file").config).reveal() == PASSWORD
+    with Path("file").open("rb") as piped:
+        assert read_password(piped) == PASSWORD
+
+
+def test_a_password_is_read_without_waiting_for_more():
+    assert read_password(piped := io.BytesIO(b"a\nb\n")) == "a"
+    assert piped.read() == b"b\n"
+
+
+def test_a_password_has_a_limit():
+    assert read_password(io.BytesIO(b"x" * PASSWORD_BYTES_MAX + b"\n"))
+    for content in (b"x" * (PASSWORD_BYTES_MAX + 1), b"\n" * (PASSWORD_BYTES_MAX + 1)):
+        with pytest.raises(BadPassword, match="more than 4096 bytes"):
+            read_password(io.BytesIO(content))
+
+
+CLIENT_TLS, PEER_TLS = {"auto-tls": "true"}, {"peer-auto-tls": "true"}
+PROTECTIONS = [
+    *((name, {}) for name in protections._ALWAYS),
+    *((name, CLIENT_TLS) for name in (*protections._WITH_CLIENT_TLS, *protections._WITH_ANY_TLS)),
+    *((name, PEER_TLS) for name in (*protections._WITH_PEER_TLS, *protections._WITH_ANY_TLS)),
+]
+
+
+@pytest.mark.parametrize(("name", "tls"), PROTECTIONS)
+def test_a_protection_without_a_value_is_doubtful(name, tls):
+    setting, flags = BY_NAME[name].setting, [f"--{each}" for each in tls]
+    (doubt,) = doubts(loaded(nested({**tls, name: ""})).notes)
+    assert doubt.startswith(f"{setting.file_key}: it has no value, so ")
+    assert len(doubts(loaded(nested({name: ""})).notes)) == (0 if tls else 1)
+    if setting.flag:
+        assert len(doubts(loaded(flags=flags, environ={setting.variable: ""}).notes)) == 1
+    if setting.flag and not isinstance(setting.default, int):
+        assert len(doubts(loaded(flags=[*flags, f"--{name}="]).notes)) == 1
+
+
+def test_every_setting_that_lists_or_verifies_is_a_protection():
+    words = ("allowed", "trusted", "crl", "cert-auth", "whitelist", "password-")
+    assert {name for name in BY_NAME if any(word in name for word in words)} <= {name for name, _ in PROTECTIONS}
+
+
+def test_an_explicitly_empty_protection_is_not_doubtful():
+    assert not doubts(loaded("initial-root-password-file: ''\ncors: ''").notes)
+
+
+def test_an_empty_list_of_keys_for_encryption_is_doubtful():
+    (doubt,) = doubts(loaded("extensions: [{actor: 'a:B', options: {encrypt-to: [ ]}}]").notes)
+    assert "nothing is encrypted" in doubt
+
+
+def test_a_proxy_starts_with_warnings_for_its_slips(capsys):
+    read_start(GRPC_PROXY, ProxyFlags, ["start", "--trusted-ca-file=", "\u2013debug", "--namespace=/a/*"])
+    slips = [line.split()[1] for line in capsys.readouterr().err.splitlines()]
+    assert slips == ["\u2013debug", "--namespace:", "--trusted-ca-file:"]
+
+
+@pytest.mark.parametrize(
+    ("schema", "doubt"),
+    [
+        ("enum: [12:30]", "base 60"),
+        ("maximum: 1:30.5", "base 60"),
+        ("enum: [0700]", "other digits"),
+        ("const: {mode: 0x1F}", "other digits"),
+        ("enum: [1_000]", "other digits"),
+        ("enum: ['12:30', '0700', 0, 0.5, -0.5, 10, 08:00am]", ""),
+        ("maximum: 0777", ""),
+        ('{\n\t"enum": [1]\n}', ""),
+    ],
+)
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_a_scalar_that_yaml_changes_is_doubtful(schema, doubt, encoding):
+    Path("s.yaml").write_text(schema, encoding)
+    entry = ExtensionEntry(f"{SchemaActor.__module__}:SchemaActor", {"prefix": "/a/", "schema": "s.yaml"})
+    found = doubts(find_extensions([entry])[0].notes)
+    assert [doubt in each for each in found] == [True] * bool(doubt)
+
+
+class Foreign(ExtensionActor):
+    @dataclass(frozen=True)
+    class Options:
+        prefixes: tuple[str, ...] = ()
+        below: str = "/a/"
+        file: Path | None = None
+
+    @guard(lambda options: options.below)
+    def check(self, writes):
+        pass
+
+
+def test_the_prefixes_and_paths_of_any_extension_are_read_alike(tmp_path):
+    def load(**options):
+        return find_extensions([ExtensionEntry(f"{__name__}:Foreign", options, working_dir="/work")])[0]
+
+    assert "the option prefixes: a prefix has no wildcards" in doubts(load(prefixes=["/a/", "/b/*"]).notes)[0]
+    assert "the guard check: its curly quotes" in doubts(load(below="\u201c/a/\u201d").notes)[0]
+    assert (load(file="~/a").options.file, load(file="a").options.file) == (tmp_path / "home/a", Path("a"))
+
+
+def test_a_flag_with_a_long_dash_is_refused_by_every_command():
+    for command, _ in list(walk(program(), "actcd"))[1:]:
+        for name in (each.name for each in command.all_options if not command.commands):
+            with pytest.raises(BadArguments, match=f"long dash: write --{name}, or put -- before it"):
+                read(command, [f"\u2013{name}=1"])
+
+
+@pytest.mark.parametrize("dash", [*LONG_DASHES, "\u2014\u2014", "\u2013-"])
+def test_only_a_word_that_is_a_flag_is_refused_for_its_dash(dash):
+    (delete,) = (each for each in program().commands if each.name == "del")
+    with pytest.raises(BadArguments, match="long dash"):
+        read(delete, ["/a/", f"{dash}prefix"])
+    for words in (["/a/", "--", f"{dash}prefix"], ["/a/", f"{dash}prefixes"], ["/a/", "prefix"], ["/a/", dash]):
+        assert read(delete, words)[1].word(1) == words[-1]
+
+
+def tar_file():
+    with tarfile.open(fileobj=(packed := io.BytesIO()), mode="w") as archive:
+        archive.addfile(tarfile.TarInfo("snapshot.db"))
+    return packed.getvalue()
+
+
+@pytest.mark.parametrize("command", ["restore --data-dir=new", "restore --data-dir=new --skip-hash-check", "status"])
+def test_what_is_given_in_place_of_a_snapshot_is_named(command, capsys):
+    Path("folder").mkdir()
+    Path("gz").write_bytes(gzip.compress(b"x" * 5000))
+    Path("tar").write_bytes(tar_file())
+    reading, writing = os.pipe()
+    with open(reading), open(writing, "w"):  # noqa: PTH123
+        for name, what in (("folder", "a folder"), ("gz", "gzip"), ("tar", "tar"), (f"/dev/fd/{reading}", "a pipe")):
+            assert run_tool(TOOLS["snapshot"], [*command.split(), name]) == 1
+            said = capsys.readouterr().err
+            assert (what in said.partition("is not a snapshot")[2], "skip-hash" in said) == (True, False), said
+
+
+def test_a_certificate_without_its_key_is_named(capsys):
+    Path("cert.pem").write_text("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")
+    assert run_client(["get", "k", "--cert=cert.pem", "--endpoints=unixs:///nowhere"], {})
+    assert "cert.pem without a file for its key" in capsys.readouterr().err
