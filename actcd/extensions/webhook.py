@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hmac
 import re
-import ssl
 from base64 import b64decode, b64encode
 from contextlib import suppress
 from dataclasses import dataclass
@@ -25,9 +24,11 @@ from actcd.extensions.webhook_messages import CHANGED, RELOADED, Limits, Message
 from actcd.extensions.webhook_times import RevisionTimes
 from actcd.inputs.files import as_utf8
 from actcd.inputs.kinds import Input
+from actcd.net.tls.context import trusting_context
 from actcd.proto.rpc_pb2 import RangeRequest
 
 if TYPE_CHECKING:
+    import ssl
     from collections.abc import Iterator
 
 REQUEST_BYTES_MIN: Final = 1000
@@ -71,7 +72,7 @@ class WebhookOptions:
         if self.ca_file is not None:
             read_option_file(self.ca_file)  # so that it is followed
         try:
-            return ssl.create_default_context(cafile=self.ca_file)
+            return trusting_context(self.ca_file)
         except OSError as error:
             raise ValueError(f"cannot read {self.ca_file}: {error.strerror}") from None
 

@@ -9,7 +9,6 @@ import json
 import os
 import re
 import signal
-import ssl
 import subprocess
 import sys
 import time
@@ -20,6 +19,7 @@ from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 from actcd.cli.client.errors import CallError
 from actcd.daemon.embed import READY_TIMEOUT_S, STOP_TIMEOUT_S, StartError
 from actcd.daemon.temporary_folder import TemporaryFolder
+from actcd.net.tls.context import trusting_context
 from actcd.override import override
 from actcd.testing.extensions import STATE
 from actcd.testing.fault import Fault, UnsupportedError
@@ -131,7 +131,7 @@ class ProcessNode(Node):
         self._log.path.touch()
 
     def _extension_states(self) -> list[str]:
-        trust = HTTPSHandler(context=ssl.create_default_context(cafile=self.cacert))
+        trust = HTTPSHandler(context=trusting_context(self.cacert))
         with build_opener(ProxyHandler({}), trust).open(f"{self.url}/metrics", timeout=READY_TIMEOUT_S) as page:
             return re.findall(rf'^{STATE}{{.*state="(.*?)"', page.read().decode(), re.MULTILINE)
 

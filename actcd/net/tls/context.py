@@ -440,10 +440,10 @@ def _stamp(path: Path) -> tuple[int, ...] | None:
 def trusting_context(authorities: str | PathLike[str] | None = None) -> ssl.SSLContext:
     """Return a client context that trusts the authorities in a file, or by default those of the system.
 
-    It accepts the certificates that etcd and its clients accept.  Python's default, from 3.13 on, rejects authorities
-    whose certificates lack certain extensions, as many self-made ones do.  Raises OSError if the file cannot be used.
+    As in Go, an authority needs no key usage or key identifier, and may be an intermediate one.  Python's default
+    refuses the first from 3.13 on, and the second before.  Raises OSError if the file cannot be used.
     """
-    context = ssl.create_default_context(cafile=authorities)
+    context = ssl.create_default_context(cafile=authorities)  # noqa: TID251
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
     return context

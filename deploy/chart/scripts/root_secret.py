@@ -24,8 +24,9 @@ KEPT = {
 
 def request(method: str, path: str, kind: str, body: object, harmless: int = 0) -> None:
     """Exit unless the request succeeds, or has the status *harmless*."""
-    context = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")
-    context.verify_flags &= ~ssl.VERIFY_X509_STRICT  # the authorities of older clusters lack key identifiers
+    context = ssl.create_default_context(cafile=ACCOUNT / "ca.crt")  # noqa: TID251
+    # Not strict, because the authorities of older clusters lack key identifiers.
+    context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
     address = os.environ["KUBERNETES_SERVICE_HOST"], int(os.environ["KUBERNETES_SERVICE_PORT"])
     headers = {"authorization": f"Bearer {(ACCOUNT / 'token').read_text().strip()}", "content-type": kind}
     with closing(HTTPSConnection(*address, context=context, timeout=30)) as http:
