@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from os.path import commonprefix
+from itertools import takewhile
+from operator import eq
 from typing import TYPE_CHECKING, Literal, Self
 
 from actcd.cli.client.errors import CallError
@@ -153,5 +154,5 @@ def _check_substance(account: Account, prefixes: Sequence[bytes]) -> None:
     for prefix in prefixes:
         if not account.truth.keys(prefix, prefix_end(prefix)):
             others = account.truth.keys(b"", FROM_KEY)
-            nearest = max(others, key=lambda key: len(commonprefix((key, prefix))), default=b"")  # noqa: RUF071 - no paths
+            nearest = max(others, key=lambda key: sum(takewhile(bool, map(eq, key, prefix))), default=b"")
             raise UndecidedError(f"there was no key below {shown(prefix)}; the nearest was {shown(nearest) or 'none'}")

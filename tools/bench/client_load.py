@@ -6,6 +6,7 @@ are written one by one after it has printed "ready".  Imports nothing of actcd f
 """
 
 import asyncio
+import inspect
 import json
 import sys
 import time
@@ -187,4 +188,4 @@ CLIENTS: dict[str, Any] = {
 
 if __name__ == "__main__":
     run, arguments = CLIENTS[sys.argv[1]], (sys.argv[2], float(sys.argv[3]), int(sys.argv[4]))
-    print(json.dumps(asyncio.run(run(*arguments)) if asyncio.iscoroutinefunction(run) else run(*arguments)))
+    print(json.dumps(asyncio.run(run(*arguments)) if inspect.iscoroutinefunction(run) else run(*arguments)))
