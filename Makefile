@@ -1,4 +1,4 @@
-# All commands use a virtual environment in .venv, which they create with Python 3.11 to 3.14 from the path, or with
+# All commands use a virtual environment in .venv, which they create with Python 3.11 to 3.15 from the path, or with
 # PYTHON=program. This file must work with GNU Make 3.81 and BSD's tools, which macOS has.
 VENV := .venv
 BIN := $(VENV)/bin

@@ -14,8 +14,8 @@ from typing import Any
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
-PYTHON_MAX = (3, 14)
-TOO_NEW = """actcd's server needs Python 3.11 to 3.14, because no binding of LevelDB is published for a later one.
+PYTHON_MAX = (3, 15)
+TOO_NEW = """actcd's server needs Python 3.11 to 3.15.
 Create the environment with one of these: python3.14 -m venv .venv, or uv venv --python 3.14.
 The client alone works with this Python: install the folder packaging/client instead."""
 
@@ -31,8 +31,11 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # the hook has
 
     def dependencies(self) -> list[str]:
         """Return the packages that the compiler needs; none if nothing is to be compiled."""
-        if self.target_name == "wheel" and sys.version_info[:2] > PYTHON_MAX:
-            sys.exit(TOO_NEW)  # at the first step of a build; uv ignores the upper bound of requires-python
+        if self.target_name == "wheel":  # the first step of a build, before pip builds any dependency
+            if sys.version_info[:2] > PYTHON_MAX:
+                sys.exit(TOO_NEW)  # uv ignores the upper bound of requires-python
+            if advice := runpy.run_path(str(Path(self.root, "tools/leveldb_binding.py")))["advice"]():
+                sys.exit(advice)
         return self.metadata.core.optional_dependencies["compile"] if self._compiles else []
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:

@@ -1,6 +1,7 @@
 # Installs this checkout into a virtual environment: sh tools/environment.sh FOLDER EXTRA [PYTHON]
 #
 # Without PYTHON, it takes python3, or else the first python3.N on the path that actcd supports.
+# Python 3.15 comes last, because it has no wheel of LevelDB's binding.
 # A shell script, because the machine's Python may be too old for any other file of actcd.
 set -eu
 folder=$1 extra=$2 given=${3:-}
@@ -8,7 +9,7 @@ unfinished=$folder/unfinished
 
 # Prints the version of the interpreter $1, or nothing if it is not supported or does not run.
 supported_version() {
-    "$1" -c 'import sys; (3, 11) <= sys.version_info < (3, 15) and print("%d.%d" % sys.version_info[:2])' 2> /dev/null || true
+    "$1" -c 'import sys; (3, 11) <= sys.version_info < (3, 16) and print("%d.%d" % sys.version_info[:2])' 2> /dev/null || true
 }
 
 candidates() {
@@ -21,14 +22,21 @@ candidates() {
 # Prints the first interpreter that can create the environment, or fails with a line that says what to install.
 find_python() {
     candidates | {
-        advice="actcd needs Python 3.11 to 3.14${given:+, which $given is not}: brew install python@3.14,"
+        advice="actcd needs Python 3.11 to 3.15${given:+, which $given is not}: brew install python@3.14,"
         advice="$advice apt install python3.11-venv, or dnf install python3.11"
+        without_wheels=
         while read -r python; do
             version=$(supported_version "$python")
             [ -n "$version" ] || continue
-            "$python" -c 'import ensurepip, venv' 2> /dev/null && echo "$python" && exit
-            advice="Python $version cannot create virtual environments: apt install python$version-venv"
+            if ! "$python" -c 'import ensurepip, venv' 2> /dev/null; then
+                advice="Python $version cannot create virtual environments: apt install python$version-venv"
+            elif [ "$version" = 3.15 ]; then
+                without_wheels=${without_wheels:-$python}
+            else
+                echo "$python" && exit
+            fi
         done
+        [ -n "$without_wheels" ] && echo "$without_wheels" && exit
         echo "$advice" >&2
         exit 1
     }
@@ -54,5 +62,5 @@ else
 fi
 echo "installing actcd into $folder, once"
 # ACTCD_PURE skips compiling; the commands that need it compile later (tools/compiled.py).
-ACTCD_PURE=1 "$folder/bin/python" "$(dirname "$0")/install.py" --editable ".[$extra]"
+ACTCD_PURE=1 "$folder/bin/python" -m tools.install --editable ".[$extra]"
 rm "$unfinished"

@@ -1,4 +1,4 @@
-"""Install requirements in the versions of constraints.txt, with progress: python tools/install.py REQUIREMENT...
+"""Install requirements in the versions of constraints.txt, with progress: python -m tools.install REQUIREMENT...
 
 uv needs seconds of processor time where pip needs half a minute, so pip installs uv first.  If that fails, or if pip is
 configured for a private index, which uv does not read, pip installs everything.  One line shows the current step; the
@@ -13,6 +13,8 @@ import sys
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TextIO
+
+from tools import leveldb_binding
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -77,6 +79,9 @@ def has_own_index() -> bool:
 
 def main(requirements: Sequence[str]) -> int:
     """Install the *requirements* into the environment of this interpreter; return the installer's exit code."""
+    if advice := leveldb_binding.advice():
+        print(advice, file=sys.stderr)
+        return 1
     if not has_own_index() and run([*PIP_INSTALL, "uv"])[0] == 0 and run([*UV_INSTALL, *requirements])[0] == 0:
         return 0
     exit_code, output = run([*PIP_INSTALL, *requirements])

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 FOLDER: Final = ROOT / "build" / "pythons"
-MINORS: Final = (11, 12, 13, 14)
+MINORS: Final = (11, 12, 13, 14, 15)
 STEPS: Final = (("-m", "tools.compiled", "build"), ("tools/try_installed.py",))
 PYTEST: Final = ("-m", "pytest", "-q", "--dist", "worksteal")
 SUITES: Final = (("-n", "2", "--suite=fast"), ("-n", "5", "--suite=e2e"))

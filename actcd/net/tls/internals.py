@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from ctypes import CDLL, c_void_p
 
-_PYTHON_MAX: Final = (3, 14)
+_PYTHON_MAX: Final = (3, 15)
 """The newest CPython in which the first field of an SSLContext is known to be the pointer to OpenSSL's context."""
 
 _PURPOSE_ANY: Final = 7

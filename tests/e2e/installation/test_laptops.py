@@ -153,10 +153,10 @@ def test_the_quick_start_works_on_a_mac_once_a_new_python_is_installed(laptop, t
 @pytest.mark.parametrize(
     ("pythons", "arguments", "advice"),
     [
-        ({}, [], "actcd needs Python 3.11 to 3.14: brew install python@3.14,"),
-        ({"python3": OLD, "python3.10": OLD}, [], "actcd needs Python 3.11 to 3.14: brew install python@3.14,"),
-        ({"python3": OLD, NEW: None}, ["PYTHON=python3"], "actcd needs Python 3.11 to 3.14, which python3 is not"),
-        ({"python3": "sys.version_info = (3, 15, 1)"}, [], "actcd needs Python 3.11 to 3.14: "),
+        ({}, [], "actcd needs Python 3.11 to 3.15: brew install python@3.14,"),
+        ({"python3": OLD, "python3.10": OLD}, [], "actcd needs Python 3.11 to 3.15: brew install python@3.14,"),
+        ({"python3": OLD, NEW: None}, ["PYTHON=python3"], "actcd needs Python 3.11 to 3.15, which python3 is not"),
+        ({"python3": "sys.version_info = (3, 16, 0)"}, [], "actcd needs Python 3.11 to 3.15: "),
         ({"python3": WITHOUT_VENV}, [], f"cannot create virtual environments: apt install {NEW}-venv"),
     ],
     ids=["none", "old", "chosen", "too new", "without venv"],
@@ -169,6 +169,22 @@ def test_one_line_says_which_python_to_install(laptop, pythons, arguments, advic
     assert code != 0
     assert advice in ours
     assert not (laptop.checkout / ".venv").exists()
+
+
+@pytest.mark.parametrize(
+    ("others", "chosen"),
+    [({}, "python3"), ({"python3.14": ""}, "python3.14"), ({"python3.14": f"; {WITHOUT_VENV}"}, "python3")],
+    ids=["alone", "beside an older one", "beside one without venv"],
+)
+def test_a_python_with_wheels_is_preferred(laptop, others, chosen):
+    """Each Python claims to be a program that only prints its name."""
+    defects = {name: f"sys.version_info = (3, 14, 0){more}" for name, more in others.items()}
+    for name, defect in {"python3": "sys.version_info = (3, 15, 0)", **defects}.items():
+        real = laptop.path / f"real-{name}"
+        real.write_text(f"#!/bin/sh\necho chose {name}; exit 1\n")
+        real.chmod(0o755)
+        laptop.install_python(name, f"{defect}; sys.executable = '{real}'")
+    assert laptop.make("run")[1].splitlines()[0] == f"chose {chosen}"
 
 
 @pytest.mark.long

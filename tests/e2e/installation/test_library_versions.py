@@ -1,4 +1,7 @@
-"""The contracts with Pykka and grpcio hold for the oldest and the newest version that pyproject.toml allows."""
+"""The contracts with Pykka and grpcio hold for the oldest and the newest version that pyproject.toml allows.
+
+Only versions with a wheel for this Python count.
+"""
 
 import os
 import subprocess
@@ -31,7 +34,7 @@ def test_the_contract_holds(module, resolution, tmp_path):
     dependencies = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
     (requirement,) = (each for each in dependencies if each.startswith(module))
     options = ("--python", sys.executable, "--target", str(tmp_path), "--no-deps", "--resolution", resolution)
-    installed = uv("pip", "install", *options, requirement)
+    installed = uv("pip", "install", "--only-binary=:all:", *options, requirement)
     assert installed.returncode == 0, installed.stderr
     files = [f"tests/{name}" for name in TESTS[module]]
     program = f"""

@@ -10,6 +10,7 @@ import pytest
 from packaging.requirements import Requirement
 
 from tests.e2e.harness import ROOT
+from tools.leveldb_binding import WHEELS_MAX
 
 pytestmark = [pytest.mark.e2e, pytest.mark.extended, pytest.mark.timeout(600)]
 
@@ -46,10 +47,11 @@ def test_pip(tmp_path, newest):
 
 
 def test_poetry(tmp_path, newest):
-    run(tmp_path, UV, "tool", "run", "poetry", "add", "--lock", "--python", "<3.15", *newest, ROOT)
+    run(tmp_path, UV, "tool", "run", "poetry", "add", "--lock", "--python", "<3.16", *newest, ROOT)
     assert 'name = "actcd"' in (tmp_path / "poetry.lock").read_text()
 
 
+@pytest.mark.skipif(sys.version_info[:2] > WHEELS_MAX, reason="this Python builds plyvel from source")
 def test_an_old_glibc_needs_no_compiler(tmp_path):
     platforms = [f"--platform=manylinux{each}_x86_64" for each in ("2014", "_2_17", "_2_24", "_2_28")]
     run(tmp_path, *PIP, "download", "--only-binary=:all:", *platforms, *map(str, NEEDED))
