@@ -124,6 +124,13 @@ def test_the_page_makes_only_permitted_calls() -> None:
     find_call("KV/Txn", {"failure": [{"request_put": {"key": "YQ=="}}]}, changes=True)
 
 
+def test_bytes_from_the_page_may_have_any_character_of_base64() -> None:
+    put = {"request_put": {"key": "+/+/"}}
+    _, request = find_call("KV/Txn", {"compare": [{"rangeEnd": "+/8="}], "success": [put]}, changes=True)
+    assert (request.compare[0].range_end, request.success[0].request_put.key) == (b"\xfb\xff", b"\xfb\xff\xbf")
+    assert find_call("Auth/UserGet", {"name": "a+b/c"}, changes=False)[1].name == "a+b/c"
+
+
 def times(*counts: int) -> Distribution:
     return Distribution((0.001, 0.002, 0.004), counts, 0.0)
 

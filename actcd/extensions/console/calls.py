@@ -80,10 +80,29 @@ def find_call(name: str, fields: dict[str, Any], *, changes: bool) -> tuple[Meth
 def filled(request: R, fields: dict[str, Any]) -> R:
     """Return *request* with *fields* from the page.  Raises Denied."""
     try:
-        ParseDict(fields, request)
+        ParseDict(_url_safe(fields, request.DESCRIPTOR), request)
     except (ParseError, OverflowError, RecursionError, SystemError) as error:  # SystemError: unpaired surrogates
         raise Denied(400, str(error)) from error
     return request
+
+
+def _url_safe(given: Any, kind: Any) -> Any:
+    """Return the message *given* with its bytes in base64's alphabet for URLs.  *kind* is its descriptor.
+
+    protobuf decodes them by a function that warns of + and / from Python 3.15 on, and will later drop them.
+    """
+    if isinstance(given, list):
+        return [_url_safe(each, kind) for each in given]
+    if kind is None:  # a field of bytes
+        return given.replace("+", "-").replace("/", "_") if isinstance(given, str) else given
+    if not isinstance(given, dict):
+        return given
+    return given | {
+        name: _url_safe(given[name], field.message_type)
+        for field in kind.fields
+        for name in given.keys() & {field.name, field.json_name}
+        if field.type in {field.TYPE_BYTES, field.TYPE_MESSAGE}
+    }
 
 
 def is_read(request: pb.TxnRequest) -> bool:

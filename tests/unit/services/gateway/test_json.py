@@ -53,6 +53,7 @@ def test_names_numbers_and_bytes_go_out_as_etcd_writes_them() -> None:
     assert encode(RangeResponse(more=False, count=0)) == "{}"
 
 
+@pytest.mark.filterwarnings("ignore:invalid character .* in URL-safe Base64")  # by protobuf's parser, on Python 3.15
 @given(
     st.builds(RangeResponse, kvs=st.lists(st.builds(KeyValue, key=st.binary(), value=st.binary())), count=st.just(3))
 )
