@@ -100,7 +100,10 @@ def _provider(settings: Tracing) -> TracerProvider:
         compression=Compression.Gzip if export.uses_gzip else Compression.NoCompression,
         channel_options=options,
     )
-    provider.add_span_processor(BatchSpanProcessor(exporter, export.queue_size, export.delay_ms, export.batch_size))
+    batches = BatchSpanProcessor(
+        exporter, export.queue_size, export.delay_ms, export.batch_size, export.batch_timeout_ms
+    )
+    provider.add_span_processor(batches)
     return provider
 
 

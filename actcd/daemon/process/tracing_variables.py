@@ -27,6 +27,7 @@ class Export(NamedTuple):
     queue_size: int
     batch_size: int
     delay_ms: float
+    batch_timeout_ms: float
 
 
 def export_in(environment: Mapping[str, str]) -> Export:
@@ -48,6 +49,7 @@ def export_in(environment: Mapping[str, str]) -> Export:
         queue_size=queue_size,
         batch_size=min(int(of_batches("MAX_EXPORT_BATCH_SIZE", 512)), queue_size),
         delay_ms=of_batches("SCHEDULE_DELAY", 5000),
+        batch_timeout_ms=of_batches("EXPORT_TIMEOUT", 30_000),
     )
 
 

@@ -9,7 +9,9 @@ from actcd.config.schema import Tracing
 from actcd.daemon.process.tracing import NoTracing, is_loopback, start_tracing
 from actcd.daemon.process.tracing_variables import Export, export_in
 
-DEFAULTS = Export("localhost:4317", False, timeout_s=10, queue_size=2048, batch_size=512, delay_ms=5000)
+DEFAULTS = Export(
+    "localhost:4317", False, timeout_s=10, queue_size=2048, batch_size=512, delay_ms=5000, batch_timeout_ms=30_000
+)
 STANDARD = [name for name in vars(environment_variables) if name.startswith("OTEL_")]
 
 
@@ -28,6 +30,7 @@ STANDARD = [name for name in vars(environment_variables) if name.startswith("OTE
         ({"EXPORTER_OTLP_ENDPOINT": "http://a:1"}, {"endpoint": "http://a:1"}),
         ({"BSP_MAX_QUEUE_SIZE": "256"}, {"queue_size": 256, "batch_size": 256}),
         ({"BSP_MAX_QUEUE_SIZE": "9" * 30}, {"queue_size": 2**31 - 1}),
+        ({"BSP_EXPORT_TIMEOUT": "500"}, {"batch_timeout_ms": 500}),
         ({"BSP_MAX_EXPORT_BATCH_SIZE": "4096"}, {"batch_size": 2048}),
         ({"BSP_MAX_EXPORT_BATCH_SIZE": "1", "BSP_SCHEDULE_DELAY": "1"}, {"batch_size": 1, "delay_ms": 1}),
     ],
