@@ -96,7 +96,7 @@ def file_path(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo
     container = machine.container
     default = bitnami.CONFIG_FILE if container and container.exists(bitnami.CONFIG_FILE) else ""
     typed = flags.by_name.get(CONFIG_FILE_FLAG) or environ.get(variable_of(CONFIG_FILE_FLAG)) or default
-    path: str = read_input(Input.READ_PATH, typed)[0]
+    path: str = read_input(Input.READ_PATH, typed, machine.working_dir())[0]
     return path
 
 

@@ -69,10 +69,9 @@ class WebhookOptions:
 
     @cached_property
     def tls(self) -> ssl.SSLContext:
-        if self.ca_file is not None:
-            read_option_file(self.ca_file)  # so that it is followed
+        content = b"" if self.ca_file is None else read_option_file(self.ca_file)
         try:
-            return trusting_context(self.ca_file)
+            return trusting_context(self.ca_file, content)
         except OSError as error:
             raise ValueError(f"cannot read {self.ca_file}: {error.strerror}") from None
 

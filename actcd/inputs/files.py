@@ -27,7 +27,7 @@ _PIECE_BYTES: Final = 1 << 16
 
 def read_bytes(path: StrPath, bytes_max: int = TEXT_BYTES_MAX) -> bytes:
     """Return the content of a file as it is."""
-    with open(path, "rb") as file:  # noqa: PTH123 - commands start without pathlib
+    with open(path, "rb") as file:  # noqa: PTH123 - errors name the path as it was typed
         status = os.fstat(file.fileno())
         if stat.S_ISREG(status.st_mode) and status.st_size > bytes_max:
             raise _too_large(path, bytes_max)

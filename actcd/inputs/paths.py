@@ -10,7 +10,7 @@ from typing import Final
 
 from actcd.inputs.slips import pasting_doubt
 
-# ruff: noqa: PTH109, PTH111, PTH112, PTH118 - the texts stay as they were typed, and commands start without pathlib
+# ruff: noqa: PTH109, PTH111, PTH112, PTH118 - Path would change texts, such as ./~ and s3://
 
 _REMOTE: Final = (
     "it is read as a path of this machine, not as a URL or another host; "

@@ -76,7 +76,8 @@ def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
         os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # its lines would bypass the log's format, outputs and limits
     with suppress(RuntimeError, ValueError):  # standard error may be closed
         faulthandler.enable()  # a crash in compiled code would otherwise leave no trace
-    machine = THIS_MACHINE._replace(host_name=lambda: config.member.name)
+    working_dir = THIS_MACHINE.working_dir()  # an extension may change it
+    machine = THIS_MACHINE._replace(host_name=lambda: config.member.name, working_dir=lambda: working_dir)
     # A pipe can be read only once.
     file = ConfigFile(path, Loaded(config, tuple(notes)), machine) if Path(path).is_file() else None
     try:

@@ -14,7 +14,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
-from actcd.inputs.files import read_utf8
+from actcd.inputs.files import UTF_16_MARKS, as_utf8, is_pipe, read_utf8
 from actcd.net.tls.certificates import NOT_ALLOWED, RevocationList, UnreadableList, is_allowed
 from actcd.net.tls.internals import StandardContext
 from actcd.net.tls.leniency import allow_ecdsa_suites
@@ -437,13 +437,18 @@ def _stamp(path: Path) -> tuple[int, ...] | None:
     return found.st_mtime_ns, found.st_ino, found.st_size, found.st_mode, found.st_uid, found.st_gid
 
 
-def trusting_context(authorities: str | PathLike[str] | None = None) -> ssl.SSLContext:
+def trusting_context(authorities: str | PathLike[str] | None = None, content: bytes = b"") -> ssl.SSLContext:
     """Return a client context that trusts the authorities in a file, or by default those of the system.
 
     As in Go, an authority needs no key usage or key identifier, and may be an intermediate one.  Python's default
     refuses the first from 3.13 on, and the second before.  Raises OSError if the file cannot be used.
+
+    *content* is that of the file, if the caller has read it.  It is used where OpenSSL cannot read the file itself.
     """
-    context = ssl.create_default_context(cafile=authorities)  # noqa: TID251
+    text = None
+    if authorities is not None and content and (is_pipe(authorities) or content.startswith(UTF_16_MARKS)):
+        authorities, text = None, as_utf8(content).decode("ascii", "ignore") or "no certificate"
+    context = ssl.create_default_context(cafile=authorities, cadata=text)  # noqa: TID251
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
     return context

@@ -5,6 +5,7 @@ tests/unit/inputs/ has the forms that need no process.
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -130,6 +131,32 @@ def test_a_member_keeps_its_data_below_a_folder_named_tilde_and_writes_new_files
         wait_for(lambda: shell("actcd archive get home/archive k", tmp_path) == (0, "k\nold\n"), 60, "a base")
     assert f"move it to {tmp_path}/home/data" in server.log_path.read_text()
     assert [each.name for each in (tmp_path / "~").iterdir()] == ["data"]
+
+
+MOVER = """
+import os
+from actcd.extension import ExtensionActor
+
+class Mover(ExtensionActor):
+    def setup(self):
+        os.chdir("elsewhere")
+"""
+
+
+@pytest.mark.extended
+def test_relative_paths_stay_when_an_extension_changes_the_working_directory(tmp_path):
+    (tmp_path / "mover.py").write_text(MOVER)
+    (tmp_path / "elsewhere").mkdir()
+    script = 'cd "$0" && exec "$@" --config-file=relative.yaml'
+    program = actcd()._replace(command=("sh", "-c", script, str(tmp_path), *actcd().command))
+    server = Server(program, tmp_path, {"data-dir": "data", "extensions": [{"actor": "mover:Mover"}]})
+    (tmp_path / "relative.yaml").symlink_to(server.file)
+    with running(server):
+        server.settings["extensions"].append({"actor": "actcd.extensions.audit:AuditActor", "options": {"path": "a"}})
+        server.arguments()
+        wait_for((tmp_path / "a").exists, 60, "the audit log")
+    assert not list((tmp_path / "elsewhere").iterdir())
+    assert not re.search("crashed|at the next start", server.log_path.read_text())
 
 
 def configurations(path):

@@ -377,9 +377,11 @@ def test_each_switch_changes_its_own_place_and_no_other(node):
 
 def test_each_text_and_list_arrives(node, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    node._working_dir = str(tmp_path)
     node.in_file = as_file(chosen_in(TEXTS))
     node.run_with({})
-    assert node.recorder.values_at(expected_by(TEXTS)) == expected_by(TEXTS)
+    resolved = {place: str(tmp_path / expected_by(TEXTS)[place]) for place in ("take.path", "take.wal_dir")}
+    assert node.recorder.values_at(expected_by(TEXTS)) == expected_by(TEXTS) | resolved
 
 
 def cancel(*_arguments):

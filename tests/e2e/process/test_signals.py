@@ -18,7 +18,7 @@ PROGRAMS = {
     "lock-with-program": ("lock door --endpoints {server} -- {program}", "holding", 255),
     "archive": ("archive run {folder} --endpoints {server}", "base", 0),
     "dev": ("dev --members 1", "ETCD_ENDPOINTS", 0),
-    "dev-with-program": ("dev --members 1 -- {program}", "holding", 1),
+    "dev-with-program": ("dev --members 1 -- {program}", "holding", 128 + signal.SIGTERM),
 }
 """The command, a part of its output when it runs, and its exit code."""
 

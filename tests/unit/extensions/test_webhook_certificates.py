@@ -22,10 +22,11 @@ SHOP = Spec(dns=("shop.test",))
     ],
     ids=lambda row: row.title,
 )
-def test_the_receiver_is_verified(row, tmp_path):
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_the_receiver_is_verified(row, encoding, tmp_path):
     made = make(row)
-    (tmp_path / "ca.pem").write_bytes(made.authorities)
-    (tmp_path / "secret").write_text("whsec_" + "A" * 32)
+    (tmp_path / "ca.pem").write_text(made.authorities.decode(), encoding)
+    (tmp_path / "secret").write_text("whsec_" + "A" * 32, encoding)
     options = WebhookOptions("/", "https://shop.test/", tmp_path / "secret", tmp_path / "ca.pem")
     request, response = ssl.MemoryBIO(), ssl.MemoryBIO()
     client = options.tls.wrap_bio(response, request, server_hostname="shop.test")
