@@ -75,17 +75,18 @@ def find(block: Block, key: bytes) -> tuple[int, bool]:
     if not key.startswith(prefix):
         return (low if key < prefix else high), False
     slot = _slot(key, len(prefix), size)
+    low_same = high_same = 0  # all slots between two others begin with the bytes that the key shares with both
     while low < high:
         middle = (low + high) >> 1
-        at, same = start + middle * size, 0
+        at, same = start + middle * size, min(low_same, high_same)
         while block[at + same] == slot[same]:  # compiled, this is faster than a slice
             same += 1
             if same == size:
                 return middle, True
         if block[at + same] < slot[same]:
-            low = middle + 1
+            low, low_same = middle + 1, same
         else:
-            high = middle
+            high, high_same = middle, same
     return low, False
 
 
