@@ -82,6 +82,13 @@ class Probe:
         collected = gc.get_stats()[2]["collected"]
         return {"objects": objects, "collected": collected, "blocks": sys.getallocatedblocks(), "pause_s": pause_s}
 
+    def members(self):
+        """Count the members in memory by their Applier, including frozen ones. No collection runs for this."""
+        gc.unfreeze()
+        count = sum(kind.__qualname__ == "Applier" for kind in all_types())
+        gc.freeze()
+        return count
+
     def serve(self, listener):
         while True:
             with listener.accept()[0] as link:

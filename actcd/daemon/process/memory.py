@@ -186,7 +186,6 @@ def manage_memory(
     host: ThreadActorSystem, ticker: Ticks, metrics: Address[MetricsMessage], logger: structlog.stdlib.BoundLogger
 ) -> None:
     """Spawn the MemoryActor of a member or proxy that has started.  Collections skip the objects that exist now."""
-    gc.unfreeze()  # a seat starts one member after another, and the earlier one is garbage now
     gc.collect()
     gc.freeze()
     log = logger.bind(actor="memory")

@@ -5,6 +5,7 @@ Each run, as a member or in the lobby, has its own actors. Data is created or mo
 
 from __future__ import annotations
 
+import gc
 import threading
 from contextlib import closing, contextmanager, suppress
 from shlex import join
@@ -341,6 +342,7 @@ class SeatProcess:
                     notify_ready(self._logger)
                 run.wait()
             finally:
+                gc.unfreeze()  # this member will be garbage, which the start of the next one collects
                 run.exit_if_crashed()
                 if self._stop.came():
                     notify_stopping(self._logger)

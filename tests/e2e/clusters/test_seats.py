@@ -5,7 +5,7 @@ import shutil
 import signal
 import ssl
 import time
-from contextlib import closing
+from contextlib import ExitStack, closing
 from http.client import HTTPConnection, HTTPSConnection
 
 import grpc
@@ -17,6 +17,7 @@ from actcd.core.seats.report import State
 from actcd.daemon.seats.folder import SeatFolder
 from actcd.daemon.seats.process import HOLD_POLL_S
 from actcd.proto import rpc_pb2 as rpc
+from tests.age.probed import add_probe
 from tests.e2e import small_disks
 from tests.e2e.client import connect
 from tests.e2e.clusters.seat_keys import fill, get
@@ -520,6 +521,30 @@ def test_a_member_stops_for_a_command_after_a_failed_look_at_its_files(seats):
     with folder.hold():
         seats.wait_until(lambda status: status["seats"][0]["role"] == "held", "a has stopped")
     seats.complete()
+
+
+@pytest.mark.parametrize("end", sampled(["held", "damaged"], "damaged"))
+def test_the_earlier_member_of_a_seat_is_freed(seats, end):
+    """A member's objects form cycles, and are frozen while it runs."""
+    seat, folder = seats["a"], SeatFolder(seats["a"].data_dir)
+    with ExitStack() as stack:
+        probe = add_probe(stack, seat)
+        seats.found("a")
+        if end == "damaged":
+            fill(seats)
+            seat.stop()  # which writes the records
+            seat.start(PATIENCE_S)
+            flip_record(seat.data_dir)
+            with connect(seat.endpoint) as stubs, pytest.raises(grpc.RpcError):
+                stubs.maintenance.HashKV(rpc.HashKVRequest(), timeout=PATIENCE_S)
+            wait_for_damage(seats)
+        with folder.hold():
+            seats.wait_until(lambda status: status["seats"][0]["role"] == "held", "a has stopped")
+            if end == "damaged":
+                shutil.rmtree(folder.member)
+                folder.unmark(State.DAMAGED)
+        seats.complete()
+        assert probe("members") == 1
 
 
 def test_no_cluster_is_bootstrapped_during_a_restore(seats):
