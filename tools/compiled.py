@@ -52,7 +52,7 @@ MODULES: Final = {
     "core/membership": "member_status",
     "core/mvcc": "data_size key_encoding range_reader record record_parts staged_rows store view write_buffer"
     " write_txn",
-    "core/mvcc/index": "block_list churn key_block key_index past_keys predecessors row_block sorted_keys",
+    "core/mvcc/index": "block_list churn key_block key_index key_records past_keys predecessors row_block sorted_keys",
     "core/mvcc/upkeep": "compaction hashing kept_revisions rebuild revision_set",
     "core/mvcc/watch": "event frames held history hub large_delivery messages replay streams unsynced watcher_group",
     "core/raft": "candidate election follower lag leader log messages node open_proposals quorum read_index ready"

@@ -1,4 +1,7 @@
-"""The key index has the live rows of the real store's files, and each view keeps its own, in random histories."""
+"""The key index has the live rows of the real store's files, and each view keeps its own, in random histories.
+
+All lists are repeated with keys only, so a stale entry of any cache would show.
+"""
 
 import shutil
 from random import Random
@@ -6,10 +9,13 @@ from random import Random
 import pytest
 
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.record import decode_kv, untagged
+from actcd.core.mvcc.index.key_records import PERIOD_AGES
+from actcd.core.mvcc.index.past_keys import KEPT_BYTES_MIN
+from actcd.core.mvcc.range_reader import read_range
+from actcd.core.mvcc.record import KeyValue, decode_kv, untagged
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.steps import finish
+from actcd.core.steps import Meter, finish
 from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.leveldb import open_leveldb
@@ -18,8 +24,15 @@ from tests.support.large_revisions import make_revisions_large
 KEYS = [b"k%03d" % number for number in range(400)]
 
 
-def listed(view, revision=0):
-    return {kv.key: kv.value for kv in map(decode_kv, map(untagged, view.range(b"k", b"l", revision)))}
+def listed(view, revision, first, end, keys_only):
+    found = finish(read_range(view, first, end, revision, Meter()))
+    return [decode_kv(untagged(record)) for some in found.records(0, keys_only) for record in some]
+
+
+def assert_lists(view, revision, state, first=b"k", end=b"l"):
+    expected = [state[key] for key in sorted(state) if first <= key < end]
+    assert listed(view, revision, first, end, False) == expected
+    assert listed(view, revision, first, end, True) == [kv._replace(value=b"") for kv in expected]
 
 
 class History:
@@ -36,8 +49,10 @@ class History:
         state = {key: value for key, value in state.items() if not first <= key < end}
         for key in random.sample(KEYS, random.choice([1, 10, 200])):
             if not first <= key < end:
-                state[key] = random.randbytes(4)
-                transaction.put(key, state[key])
+                main, value, lease = store.revision + 1, random.randbytes(4), random.choice([0, 0, 7, -7])
+                before = state.get(key, KeyValue(key, main, 0, 0, b"", 0))
+                state[key] = KeyValue(key, before.create_revision, main, before.version + 1, value, lease)
+                transaction.put(key, value, lease)
         transaction.end()
         store.advance(store.applied_index + 1, 1)
         self.states[store.revision] = state
@@ -47,6 +62,10 @@ class History:
 
     def flush(self):
         self.store.flush()
+
+    def age(self):
+        for _ in range(self.random.choice([1, PERIOD_AGES - 1])):
+            self.store.key_index.age()
 
     def pin(self):
         self.views = [*self.views[-2:], self.store.view().pin()]
@@ -92,9 +111,13 @@ class History:
         revision = self.random.choice(views).revision - self.random.randrange(2)
         for view in views:
             if max(view.compact_revision, 1) <= revision <= view.revision:
-                assert listed(view, revision) == self.states[revision]
+                assert_lists(view, revision, self.states[revision])
         view = self.random.choice(views)
-        assert listed(view) == self.states[view.revision]
+        assert_lists(view, 0, self.states[view.revision])
+        for _ in range(2):  # their indexes are derived from later ones, and their rows from predecessors
+            revision = self.random.randint(max(view.compact_revision, view.revision - 10, 1), view.revision)
+            bounds = self.random.choice([(b"k", b"l"), sorted(self.random.sample(KEYS, 2))])
+            assert_lists(view, revision, self.states[revision], *bounds)
         assert finish(check_integrity_steps(view)) == ""
 
 
@@ -102,10 +125,14 @@ class History:
 def test_the_index_follows_the_files(tmp_path, monkeypatch, seed):
     make_revisions_large(monkeypatch, events_count=40)
     monkeypatch.setattr("actcd.core.mvcc.index.past_keys.UNDONE_MIN", seed % 2 * 1000)
-    weights = {"write": 12, "build": 6, "pin": 5, "flush": 3, "compact": 2, "kill": 1, "install": 1, "restore": 1}
+    if seed % 4 in {1, 2}:
+        monkeypatch.setattr("actcd.core.mvcc.index.key_records.SIZE_BYTES_MAX", 50_000)
+        monkeypatch.setattr("actcd.core.mvcc.index.past_keys.SIZE_BYTES_MAX", KEPT_BYTES_MIN)
+    weights = {"write": 12, "build": 6, "pin": 5, "flush": 3, "age": 3, "compact": 2}
+    weights |= {"kill": 1, "install": 1, "restore": 1}
     history = History(tmp_path, seed)
     try:
-        for action in history.random.sample(list(weights), 93, counts=[3 * each for each in weights.values()]):
+        for action in history.random.sample(list(weights), 102, counts=[3 * each for each in weights.values()]):
             getattr(history, action)()
             history.check()
     finally:

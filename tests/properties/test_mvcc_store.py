@@ -24,6 +24,7 @@ from actcd.core.apply.range import range_response
 from actcd.core.apply.validation import check_txn
 from actcd.core.errors import Compacted, DuplicateKey, EtcdError, FutureRevision
 from actcd.core.mvcc.backend import MemoryBackend
+from actcd.core.mvcc.index.key_records import PERIOD_AGES
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
@@ -270,6 +271,11 @@ class StoreMachine(RuleBasedStateMachine):
     @rule(limit=st.sampled_from([1, 2, 100]))
     def build_key_index_step(self, limit: int) -> None:
         self.store.build_key_index_step(limit)
+
+    @rule()
+    def age_the_caches(self) -> None:
+        for _ in range(PERIOD_AGES - 1):
+            self.store.key_index.age()
 
     @invariant()
     def all_keys_are_listed(self) -> None:

@@ -10,10 +10,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core import steps
-from actcd.core.mvcc.index.key_index import KEY_RECORD_BYTES_MAX, KEY_RECORDS_MAX
 from actcd.core.mvcc.index.past_keys import keys_at
 from actcd.core.mvcc.index.sorted_keys import SortedKeys
-from actcd.core.mvcc.key_encoding import FROM_KEY, record_start
+from actcd.core.mvcc.key_encoding import FROM_KEY, record_key, record_start
 from actcd.core.mvcc.record import POINTER_TAG, revision_of_row, without_value
 from actcd.core.steps import size_of
 
@@ -26,6 +25,8 @@ if TYPE_CHECKING:
 
 _CACHED_PER_ROW: Final = 4
 """Listing this many cached keys takes about as long as reading a row."""
+_PREDECESSORS_MAX: Final = 4
+"""Following this many versions takes about as long as a search of the history."""
 
 
 class RangeReader:
@@ -45,56 +46,69 @@ class RangeReader:
     def records(self, limit: int = 0, keys_only: bool = False) -> Iterator[list[bytes]]:
         """Yield the records in key order, at most *limit* unless that is 0."""
         left, key, keys = min(limit or self.count, self.count), self._key, self._keys
-        keeps = left <= KEY_RECORDS_MAX
+        cache = self.view.reader.key_index.records if keys_only else None
         is_newest = keys is self.view.reader.live_keys and self.revision == self.view.reader.revision
         while left:
             count = step_count(keys, key, left)
-            rows, rest = keys.first_rows(key, count, caches=keys_only and keeps)
-            if not (all(rows) if is_newest else self._are_right(rows)):
-                rows = self._corrected(keys.first(key, count), rows)
+            rows, rest = keys.first_rows(key, count, cache)
+            if not is_newest:
+                rows = self._known_rows(rows)
+            if not all(rows):
+                rows = self._completed(keys.first(key, count), rows)
             left, key = left - count, rest
             if left and keys is self._keys:  # writes may change the live index during the pause
                 keys = keys.copy()
-            yield from self._without_values(rows, keeps) if keys_only else self._resolved(rows)
+            yield from self._without_values(rows) if keys_only else self._resolved(rows)
 
-    def _without_values(self, rows: list[bytes], keeps: bool) -> Iterator[list[bytes]]:
-        """Like _resolved(). The record of a row never changes, so the cache serves all revisions."""
-        cache = self.view.reader.key_index.records()
-        found = [cache.get(row, b"") for row in rows]
+    def _without_values(self, rows: list[bytes]) -> Iterator[list[bytes]]:
+        """Like _resolved(), but read only the records that are not cached."""
+        cache = self.view.reader.key_index.records
+        found = cache.find(rows)
         unread = [at for at, record in enumerate(found) if len(record) == 0]
-        if keeps and len(cache) + len(unread) > KEY_RECORDS_MAX:
-            cache.clear()
         places = iter(unread)
         for records in self._resolved([rows[at] for at in unread]):
             for record in records:
                 at = next(places)
                 found[at] = without_value(record)
-                if keeps and len(found[at]) <= KEY_RECORD_BYTES_MAX:
-                    cache[rows[at]] = found[at]
+                cache.add(rows[at], found[at])
             yield []
         self._meter.spend(len(rows) // _CACHED_PER_ROW, size_of(found))
         yield found
 
-    def _are_right(self, rows: list[bytes]) -> bool:
-        """Return True if all *rows* are pointers to records up to the revision. Pointers sort by their revisions."""
-        return all(rows) and max(rows) < POINTER_TAG + record_start(self.revision + 1)
+    def _known_rows(self, rows: list[bytes]) -> list[bytes]:
+        """Replace the *rows* that are newer than the revision by their predecessors. Unknown ones become empty."""
+        too_new = POINTER_TAG + record_start(self.revision + 1)  # pointers sort by their revisions
+        if max(rows) < too_new:
+            return rows
+        return [row if row < too_new else self._known_row(row) for row in rows]
 
-    def _corrected(self, names: list[bytes], rows: list[bytes]) -> list[bytes]:
-        """Return the rows of *names* at the revision, given their *rows* in the index, which may be empty or newer."""
+    def _known_row(self, row: bytes) -> bytes:
+        main, sub = revision_of_row(row)
+        if main <= self.revision:  # a row of the first layout
+            return row
+        predecessors = self.view.reader.key_index.predecessors
+        for _ in range(_PREDECESSORS_MAX):
+            main, sub = predecessors.find(main, sub)
+            if main <= self.revision:
+                return POINTER_TAG + record_key(main, sub) if main else b""
+        return b""
+
+    def _completed(self, names: list[bytes], rows: list[bytes]) -> list[bytes]:
+        """Return the *rows* of *names*. Each empty one is replaced by the row that the store has for the revision."""
         reader = self.view.reader
-        corrected: list[bytes] = []
+        completed: list[bytes] = []
         find: Find | None = None
         for at, name in enumerate(names):
-            if rows[at] and revision_of_row(rows[at])[0] <= self.revision:
-                corrected.append(rows[at])
+            if rows[at]:
+                completed.append(rows[at])
                 continue
             row = reader.live_row(name)  # the index may also be newer than the reader
             if row is None or revision_of_row(row)[0] > self.revision:
                 find = find or reader.finder()
                 row = self.view.replaced_row(name, self.revision, find)
             if row is not None:
-                corrected.append(row)
-        return corrected
+                completed.append(row)
+        return completed
 
     def _resolved(self, rows: list[bytes]) -> Iterator[list[bytes]]:
         if len(rows) > 1 and self.view.reader.records_bytes(rows) > steps.BYTES_PER_STEP:

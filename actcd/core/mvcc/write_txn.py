@@ -26,6 +26,7 @@ from actcd.core.mvcc.record import (
     mod_revision_of,
     revision_of_row,
     succession,
+    tagged,
 )
 from actcd.core.mvcc.view import View
 from actcd.core.mvcc.watch import event as limits
@@ -171,6 +172,9 @@ class WriteTxn:
         staging.put_current(CURRENT + key, new_row)
         if keys is not None:
             keys.put(position, key, new_row)
+        if row is not None and staging.key_index.records.has(row):  # so that the next list need not read the value
+            head = encode_kv(key, create_revision, self._encoded_main, version, b"", lease)
+            staging.key_index.records.replace(row, new_row, tagged(head))
         if lease != old_lease:
             self._move(key, old_lease, lease)
         if self._large is None:

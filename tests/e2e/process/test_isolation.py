@@ -31,6 +31,7 @@ SHARED = {
     "caches, in which any value is right": {
         "AuthRules",
         "KeyIndex",
+        "KeyRecords",
         "PastKeys",
         "RecordCache",
         "SortedKeys",

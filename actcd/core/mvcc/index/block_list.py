@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from actcd.core.mvcc.index.key_block import (
     Block,
     count_of,
@@ -14,6 +16,9 @@ from actcd.core.mvcc.index.key_block import (
     without_keys,
 )
 from actcd.core.mvcc.index.row_block import SLOT_BYTES
+
+_BLOCK_OVERHEAD_BYTES: Final = 200
+"""Memory for the objects of a block and its rows, and for their places in the lists."""
 
 
 def total(counts: list[int], first: int, end: int) -> int:
@@ -51,6 +56,12 @@ class BlockList:
 
     def copy(self, owner: object) -> BlockList:
         return BlockList(self._starts, self.blocks.copy(), self.counts.copy(), self.rows.copy(), owner)
+
+    def size_bytes(self) -> int:
+        size_bytes = len(self._starts) + len(self.blocks) * _BLOCK_OVERHEAD_BYTES
+        for block in self.blocks:
+            size_bytes += len(block)
+        return size_bytes + total(self.counts, 0, len(self.rows)) * SLOT_BYTES
 
     def own_rows(self, at: int) -> bytearray:
         """Return the rows of a block in an array that no other block list has. Only such an array may be changed."""

@@ -7,21 +7,16 @@ live keys below the frontier, so changes beyond it are left to later steps. Belo
 from __future__ import annotations
 
 from bisect import bisect_left
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from actcd.core.mvcc.index.churn import Churn
-from actcd.core.mvcc.index.past_keys import IDLE_AGES_MAX, PastKeys
+from actcd.core.mvcc.index.key_records import KeyRecords
+from actcd.core.mvcc.index.past_keys import PastKeys
 from actcd.core.mvcc.index.predecessors import Predecessors
 from actcd.core.mvcc.index.sorted_keys import SortedKeys
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
-
-KEY_RECORDS_MAX: Final = 100_000
-"""Maximum number of cached records without values, some 120 bytes each. For clients that request only keys
-repeatedly."""
-KEY_RECORD_BYTES_MAX: Final = 512
-"""Larger ones are not cached, because the cache also keeps those of deleted keys."""
 
 
 class Reads:
@@ -36,16 +31,7 @@ class Reads:
 class KeyIndex:
     """The live keys up to *frontier*. The index is complete when *frontier* is None."""
 
-    __slots__ = (
-        "_idle_count",
-        "_keys",
-        "_records",
-        "churn",
-        "frontier",
-        "past_keys",
-        "predecessors",
-        "reads",
-    )
+    __slots__ = ("_keys", "churn", "frontier", "past_keys", "predecessors", "reads", "records")
 
     def __init__(self, revision: int = 0) -> None:
         """*revision* is that of the store at the start."""
@@ -54,9 +40,7 @@ class KeyIndex:
         self.past_keys = PastKeys()
         self.predecessors = Predecessors()
         self.reads = Reads()
-        self._records: dict[bytes, bytes] = {}
-        self._idle_count = 0
-        """Number of calls of age() since the records were used."""
+        self.records = KeyRecords()
         self.frontier: bytes | None = b""
 
     @property
@@ -64,17 +48,10 @@ class KeyIndex:
         """All live keys, or None until the index is complete."""
         return self._keys if self.frontier is None else None
 
-    def records(self) -> dict[bytes, bytes]:
-        """Return the records without values that were requested, by their rows. At most KEY_RECORDS_MAX."""
-        self._idle_count = 0
-        return self._records
-
     def age(self) -> None:
         """Drop the caches of earlier reads, unless they are still used. Call it about once a second."""
         self.past_keys.age()
-        self._idle_count += 1
-        if self._idle_count % IDLE_AGES_MAX == 0:
-            self._records = {}
+        self.records.age()
 
     def copy(self) -> KeyIndex:
         """Return a copy for reading, on any thread. It takes microseconds, because it shares what does not change."""
@@ -82,7 +59,7 @@ class KeyIndex:
         if self.frontier is None:
             copied._keys, copied.frontier = self._keys.copy(), None
         copied.churn, copied.predecessors = self.churn.copy(), self.predecessors.copy()
-        copied.past_keys, copied._records = self.past_keys, self._records
+        copied.past_keys, copied.records = self.past_keys, self.records
         copied.reads = self.reads
         return copied
 

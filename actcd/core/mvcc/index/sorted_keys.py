@@ -15,14 +15,13 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.index.block_list import BlockList, total
 from actcd.core.mvcc.index.key_block import EMPTY, key_at, keys_between, pack, unpack, with_key
-from actcd.core.mvcc.index.row_block import SLOT_BYTES, append_rows, insert_row, row_at, rows_between, set_row
+from actcd.core.mvcc.index.row_block import append_rows, insert_row, row_at, rows_between, set_row
 from actcd.core.mvcc.key_encoding import FROM_KEY
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-UNPACKED_MAX: Final = 1024
-"""Maximum number of blocks whose rows are cached as objects, for clients that list the same keys repeatedly."""
+    from actcd.core.mvcc.index.key_records import KeyRecords
 
 _FIRST_START: Final = pack([b""])[0]
 
@@ -33,7 +32,7 @@ Position = tuple[int, int, int, bool]
 class SortedKeys:
     """A sorted set of keys. With *has_rows*, each has a row. An empty row stands for one that is not known here."""
 
-    __slots__ = ("_block_lists", "_count", "_counts", "_owner", "_starts", "_unpacked")
+    __slots__ = ("_block_lists", "_count", "_counts", "_owner", "_starts")
 
     def __init__(self, *, has_rows: bool = False) -> None:
         self._owner = object()
@@ -43,7 +42,6 @@ class SortedKeys:
         """The start of each block list."""
         self._counts = [0]
         self._count = 0
-        self._unpacked: dict[bytes, list[bytes]] = {}
 
     def __len__(self) -> int:
         return self._count
@@ -140,17 +138,18 @@ class SortedKeys:
             found += keys_between(block_list.blocks[at], first, end)
         return found
 
-    def first_rows(self, start: bytes, count: int, *, caches: bool = False) -> tuple[list[bytes], bytes]:
+    def first_rows(self, start: bytes, count: int, cache: KeyRecords | None = None) -> tuple[list[bytes], bytes]:
         """Return the rows of the first *count* keys from *start* on, and the start for the next call.
 
-        With *caches*, a repeated call returns the same objects, which need not be hashed again.  Only blocks of which
-        more than half is requested are cached, so that a short page does not unpack a whole block.
+        Only blocks of which more than half is requested use the *cache*, so that a short page unpacks no whole block.
         """
         found: list[bytes] = []
         for block_list, at, first, end in self._spans(start, count):
             slots = block_list.rows[at]
-            is_cached = caches and 2 * (end - first) > block_list.counts[at]
-            found += self._rows_of(slots)[first:end] if is_cached else rows_between(slots, first, end)
+            if cache is not None and 2 * (end - first) > block_list.counts[at]:
+                found += cache.rows_of(slots)[first:end]
+            else:
+                found += rows_between(slots, first, end)
             start = key_at(block_list.blocks[at], end - 1) + b"\x00"
         return found, start
 
@@ -207,13 +206,21 @@ class SortedKeys:
 
     def copy(self) -> SortedKeys:
         """Return a copy, which takes a microsecond for a million keys."""
+        return self._copy(0, len(self._block_lists))
+
+    def copy_range(self, start: bytes, stop: bytes | None) -> SortedKeys:
+        """Return a copy that is only valid from *start* to *stop*. It keeps no distant blocks in memory."""
+        last = len(self._block_lists) - 1 if stop is None else self._block_list_for(max(start, stop))
+        return self._copy(self._block_list_for(start), last + 1)
+
+    def size_bytes(self) -> int:
+        """Return the approximate memory of the set, including the blocks that it shares with copies."""
+        return sum([block_list.size_bytes() for block_list in self._block_lists])
+
+    def _copy(self, first: int, end: int) -> SortedKeys:
         copied = SortedKeys()
-        copied._block_lists, copied._starts, copied._counts = (
-            self._block_lists.copy(),
-            self._starts.copy(),
-            self._counts.copy(),
-        )
-        copied._count, copied._unpacked = self._count, self._unpacked
+        copied._block_lists, copied._starts = self._block_lists[first:end], self._starts[first:end]
+        copied._counts, copied._count = self._counts[first:end], total(self._counts, first, end)
         self._owner = object()
         return copied
 
@@ -226,15 +233,6 @@ class SortedKeys:
 
     def _block_list_for(self, key: bytes) -> int:
         return bisect_right(self._starts, key) - 1
-
-    def _rows_of(self, slots: bytearray) -> list[bytes]:
-        packed = bytes(slots)
-        rows = self._unpacked.get(packed)  # copies share the cache, and another thread may clear it
-        if rows is None:
-            if len(self._unpacked) >= UNPACKED_MAX:
-                self._unpacked.clear()
-            rows = self._unpacked[packed] = rows_between(slots, 0, len(packed) // SLOT_BYTES)
-        return rows
 
     def _replace(self, number: int, block_lists: list[BlockList]) -> None:
         """Replace a block list by any number of others."""

@@ -484,7 +484,7 @@ def test_headers_are_encoded_as_protobuf_does(cluster_id: int, member_id: int, m
         assert headers.encode(revision, term) == PutResponse(header=expected).SerializeToString()
 
 
-def test_cached_keys_are_right_at_each_revision_and_long_ones_are_not_kept():
+def test_cached_keys_are_right_at_each_revision():
     kv, long_key = Fixture(), b"z" * 1000
 
     def listed(**more):
@@ -497,4 +497,3 @@ def test_cached_keys_are_right_at_each_revision_and_long_ones_are_not_kept():
     kv.put(b"a", b"w", LEASE)
     assert listed() == [(b"a", 2, LEASE, b""), (long_key, 1, 0, b"")] == listed(sort_target="VALUE")[::-1]
     assert listed(revision=revision) == before == [(b"a", 1, 0, b""), (long_key, 1, 0, b"")]
-    assert max(map(len, kv.store.key_index.records().values())) < 100
