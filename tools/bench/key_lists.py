@@ -1,4 +1,7 @@
-"""Reads that etcd answers from its index in memory: counts at old revisions, and lists without values."""
+"""Reads that etcd answers from its index in memory: counts at old revisions, and lists without values.
+
+The row also has the figures of pod_lists.py.
+"""
 
 import os
 import time
@@ -9,7 +12,7 @@ from typing import Final
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import Stubs, connect
 from tests.e2e.harness import Server, running
-from tools.bench import load
+from tools.bench import load, pod_lists
 from tools.bench.rows import Bench, Row
 
 KEYS_COUNTS: Final = (10_000, 100_000)
@@ -19,12 +22,13 @@ REPEATS_COUNT: Final = 5
 TIMEOUT_S: Final = 120.0
 
 COUNT: Final = "count of {:,} keys, each at another revision of their creation"
-FIRST_LIST: Final = f"keys_only of {LARGE_COUNT:,} values of 50 kB, after half were overwritten"
+FIRST_LIST: Final = f"keys_only of {LARGE_COUNT:,} values of 50 kB, for the first time"
+CHANGED_LIST: Final = f"keys_only of {LARGE_COUNT:,} values of 50 kB, after half were overwritten"
 NEXT_LIST: Final = f"keys_only of {LARGE_COUNT:,} values of 50 kB, repeated"
 
 
 def row() -> Row:
-    names = [*map(COUNT.format, KEYS_COUNTS), FIRST_LIST, NEXT_LIST]
+    names = [*map(COUNT.format, KEYS_COUNTS), FIRST_LIST, CHANGED_LIST, NEXT_LIST, *pod_lists.NAMES]
     return Row("counts and lists of keys", dict.fromkeys(names, "ms"), _measure)
 
 
@@ -32,7 +36,8 @@ def _measure(bench: Bench) -> Mapping[str, float]:
     server = Server(bench.server.program, bench.directory / "lists")
     with running(server), connect(server.endpoint) as client:
         figures = {COUNT.format(count): _old_count_ms(server, client, count) for count in KEYS_COUNTS}
-        return figures | _lists_ms(client)
+        figures |= _lists_ms(client)
+    return figures | pod_lists.measure_ms(bench)
 
 
 def _old_count_ms(server: Server, client: Stubs, keys_count: int) -> float:
@@ -52,13 +57,14 @@ def _lists_ms(client: Stubs) -> dict[str, float]:
     prefix = b"large/"
     keys = [load.key(prefix, number) for number in range(LARGE_COUNT)]
     _write_large(client, keys)
-    first_ms = []
+    first_ms = _read_ms(client, prefix, LARGE_COUNT, keys_only=True)
+    changed_ms = []
     next_ms = []
     for _ in range(REPEATS_COUNT):
         _write_large(client, keys[::2])
-        first_ms.append(_read_ms(client, prefix, LARGE_COUNT, keys_only=True))
+        changed_ms.append(_read_ms(client, prefix, LARGE_COUNT, keys_only=True))
         next_ms.append(_read_ms(client, prefix, LARGE_COUNT, keys_only=True))
-    return {FIRST_LIST: median(first_ms), NEXT_LIST: median(next_ms)}
+    return {FIRST_LIST: first_ms, CHANGED_LIST: median(changed_ms), NEXT_LIST: median(next_ms)}
 
 
 def _write_large(client: Stubs, keys: list[bytes]) -> None:

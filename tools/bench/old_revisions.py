@@ -7,8 +7,9 @@ import os
 import random
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from itertools import islice
 from typing import Any, Final
 
 from actcd.proto import rpc_pb2 as pb
@@ -49,19 +50,18 @@ def _measure_s(bench: Bench, keys_count: int, is_brief: bool) -> list[float]:
     def unless_brief(*reads: Callable[[], object]) -> list[float]:
         return [] if is_brief else [_mean_s(read) for read in reads]
 
-    numbers = [number * 0x9E3779B97F4A7C15 % 2**64 for number in range(keys_count)]
-    keys = [FIRST + b"team-%03d/app-%016x" % (number % 200, number) for number in numbers]
+    keys = pods(keys_count)
     team_count = sum(key.startswith(TEAM) for key in keys)
     server = Server(bench.server.program, bench.directory / "old", {"quota-backend-bytes": 8 << 30})
     with running(server), connect(server.endpoint) as client:
-        loaded = _write(client, keys)
+        loaded = write(client, keys)
         figures = unless_brief(partial(_list, client, 0, 60))
-        first_change = _write(client, keys[:1]) + 1
+        first_change = write(client, keys[:1]) + 1
         figures += unless_brief(partial(_list, client, loaded, 60))
         random.Random(1).shuffle(keys)
         count = pb.RangeRequest(key=FIRST, range_end=END, count_only=True, revision=loaded)
         figures += [
-            _timed_s(partial(_write, client, keys)),
+            _timed_s(partial(write, client, keys)),
             *unless_brief(
                 partial(_list, client, loaded, 10),
                 lambda: [client.kv.Range(count, timeout=TIMEOUT_S) for _ in range(10)],
@@ -69,10 +69,10 @@ def _measure_s(bench: Bench, keys_count: int, is_brief: bool) -> list[float]:
             ),
             _mean_s(partial(_catch_up, client, first_change, FIRST, keys_count)),
         ]
-        compaction = pb.CompactionRequest(revision=_write(client, keys[:1]), physical=True)
+        compaction = pb.CompactionRequest(revision=write(client, keys[:1]), physical=True)
         figures.append(_timed_s(partial(client.kv.Compact, compaction, timeout=TIMEOUT_S)))
         lease = client.lease.LeaseGrant(pb.LeaseGrantRequest(TTL=600), timeout=TIMEOUT_S).ID
-        _write(client, [b"/events" + key for key in keys[: keys_count // 10]], lease)
+        write(client, [b"/events" + key for key in keys[: keys_count // 10]], lease)
         deletion = pb.DeleteRangeRequest(key=FIRST, range_end=END)
         figures += [
             _timed_s(partial(client.lease.LeaseRevoke, pb.LeaseRevokeRequest(ID=lease), timeout=TIMEOUT_S)),
@@ -81,14 +81,25 @@ def _measure_s(bench: Bench, keys_count: int, is_brief: bool) -> list[float]:
     return figures
 
 
-def _write(client: Stubs, keys: Sequence[bytes], lease: int = 0) -> int:
-    """Put *keys* in transactions of 100, and return the last revision."""
-    pending: deque[Any] = deque()
+def pods(count: int) -> list[bytes]:
+    """Return keys in an order that looks random."""
+    numbers = [number * 0x9E3779B97F4A7C15 % 2**64 for number in range(count)]
+    return [FIRST + b"team-%03d/app-%016x" % (number % 200, number) for number in numbers]
+
+
+def write(client: Stubs, keys: Sequence[bytes], lease: int = 0) -> int:
+    """Put *keys*, and return the last revision."""
     value = os.urandom(500)
-    for at in range(0, len(keys), 100):
-        puts = [pb.PutRequest(key=key, value=value, lease=lease) for key in keys[at : at + 100]]
-        txn = pb.TxnRequest(success=[pb.RequestOp(request_put=put) for put in puts])
-        pending.append(client.kv.Txn.future(txn, timeout=TIMEOUT_S))
+    puts = (pb.PutRequest(key=key, value=value, lease=lease) for key in keys)
+    return write_all(client, (pb.RequestOp(request_put=put) for put in puts))
+
+
+def write_all(client: Stubs, operations: Iterable[pb.RequestOp]) -> int:
+    """Send *operations* in transactions of 100, and return the last revision."""
+    pending: deque[Any] = deque()
+    left = iter(operations)
+    while some := list(islice(left, 100)):
+        pending.append(client.kv.Txn.future(pb.TxnRequest(success=some), timeout=TIMEOUT_S))
         if len(pending) > 16:
             pending.popleft().result()
     return max(int(each.result().header.revision) for each in pending)

@@ -42,22 +42,28 @@ TOPICS: Final = (
     ),
     Topic(
         "^keys_only",
-        "lists of keys with large values",
-        "etcd answers from its index. actcd reads each record that has changed since the last list.",
+        "uncached lists of keys with large values",
+        "etcd answers from its index. actcd reads and verifies each record once, and caches it for later lists.",
+    ),
+    Topic(
+        "from before half",
+        "whole lists from before many updates",
+        "For each updated key, actcd follows the versions back to that revision in Python.",
     ),
     Topic(
         "a connection with",
         "the processor time of TLS handshakes",
-        "actcd verifies a client's chain in Python, and OpenSSL checks it again.",
+        "A bare server with Python's `ssl` already takes etcd's time with P-256, and 1.5 times that with P-384. "
+        "actcd's own verification of the chain is a sixth of its time.",
     ),
     Topic(
         "the command get",
         "the processor time of short commands",
-        "Most of their time is the start of Python and its imports.",
+        "Python with protobuf and sockets alone takes almost half of it, and actcd's own imports most of the rest.",
     ),
     Topic(
-        "^CPU time of /",
-        "the processor time of probes and scrapes",
+        "^CPU time of /health",
+        "the processor time of health probes",
         "Each opens a connection, whose fixed costs are higher in Python.",
     ),
     Topic(
@@ -82,7 +88,7 @@ TOPICS: Final = (
         "the latency or processor time of sequential puts of a single client",
         "actcd gains by handling requests in batches. A request that arrives alone bears the fixed costs of a batch.",
     ),
-    Topic("^memory, empty", "the memory of an empty member", "It includes Python and its libraries."),
+    Topic("^memory, empty", "the memory of an empty member", "Python and its libraries alone take 27 MiB."),
     Topic(
         "engine: grpcio",
         "some loads with `engine: grpcio`",
