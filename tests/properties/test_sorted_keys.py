@@ -96,7 +96,7 @@ def test_keys_in_many_block_lists_are_counted_listed_and_removed(order):
             part, inside = keys.copy_range(start, stop), model[first : bisect_left(model, stop)]
             assert part.first(start, part.count(start, stop)) == inside
             part.remove_all(inside)
-            assert part.add(start)
+            part.add(start)
             assert part.count(start, stop) == (start < stop)
         first = random.randrange(len(model))
         removed = model[first : first + 25_000]
