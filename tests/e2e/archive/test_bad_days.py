@@ -18,8 +18,8 @@ from actcd.archive.format.catalog import Catalog
 from actcd.archive.reading.archive import Archive
 from actcd.archive.timelines import upkeep
 from actcd.archive.timelines.identity import Refused
-from actcd.archive.writing import takeover
-from actcd.archive.writing.jobs import lock, maintain
+from actcd.archive.writing import lock_states, takeover
+from actcd.archive.writing.jobs import maintain
 from actcd.archive.writing.options import Options
 from actcd.archive.writing.recording import Recording, read_clocks
 from actcd.archive.writing.source import cluster_and_revision
@@ -41,7 +41,7 @@ pytestmark = pytest.mark.e2e
 @pytest.mark.extended
 def test_a_restored_copy_is_archived_only_instead_of_production(maker, flags, make_server, tmp_path, monkeypatch):
     """Although its writer has the same name. Afterwards it begins a timeline, which is the default."""
-    monkeypatch.setattr(lock, "STALE_S", 3600)
+    monkeypatch.setattr(lock_states, "STALE_S", 3600)
     production, objects = make_server(maker()), Folder(tmp_path / "archive")
 
     def has_a_longer_log_than_a_new_store():

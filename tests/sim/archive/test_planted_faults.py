@@ -10,6 +10,7 @@ from actcd.archive.reading import listing, restoring
 from actcd.archive.timelines import claims, lineage, pruning, recent
 from actcd.archive.writing import recognition
 from actcd.archive.writing.jobs import bases, lock, maintain, session, writer
+from actcd.archive.writing.lock_states import Rival, RivalWatch
 from actcd.archive.writing.source import cluster_and_revision
 from tests.sim.archive import costs
 from tests.sim.archive.simulation import Simulation
@@ -34,11 +35,11 @@ def no_timeline_seems_to_go_on(patch):
 
 
 def a_store_beside_another_is_locked_out(patch):
-    def has_rival(*given, ask=lock.LockActor._has_rival):
-        if ask(*given):
-            raise lock.AnotherStore
+    def observe(*given, ask=RivalWatch.observe):
+        rival = ask(*given)
+        return Rival.UNDECIDED if rival is Rival.ACTIVE else rival
 
-    patch(lock.LockActor, "_has_rival", has_rival)
+    patch(RivalWatch, "observe", observe)
 
 
 def an_adoption_dismisses_nothing(patch):

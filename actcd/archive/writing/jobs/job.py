@@ -115,8 +115,11 @@ class Job(NodeActor[object]):
         """Return the longest pause if the archive fails. It is short, so that the job soon sees an outage end."""
         return RETRY_S
 
+    def investigate(self, error: Exception) -> None:
+        """After a failed step, make the requests whose results `delays_backup` needs. Must not raise."""
+
     def delays_backup(self, error: Exception) -> bool:  # noqa: ARG002 - for subclasses
-        """Return whether the backup may be behind because of the step that has just failed."""
+        """Return whether the backup may be behind because of the step that has just failed. Makes no request."""
         return True
 
     @override
@@ -138,6 +141,7 @@ class Job(NodeActor[object]):
                 if not self._retry_s:
                     self._failed_s = self.world.now_s()
                 pause_s = self._retry_s = self.retry_pause_s(error)
+                self.investigate(error)
                 self.tell(Failed(self.name, error, self.delays_backup(error)))
             else:
                 if self._retry_s and self.has_recovered():

@@ -1,4 +1,7 @@
-"""LockActor: finds the timeline of the store or begins one, and takes, renews or watches its lock."""
+"""LockActor: finds the timeline of the store or begins one, and takes, renews or watches its lock.
+
+Its states and decisions are in writing/lock_states.py.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +19,16 @@ from actcd.archive.timelines.recent import list_recent
 from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, WriterLock, read_claim
 from actcd.archive.writing.jobs.job import RETRY_S, Job
 from actcd.archive.writing.jobs.messages import Acquired, Displaced, Release, Released, StandingBy
+from actcd.archive.writing.lock_states import (
+    Holding,
+    Lag,
+    Memory,
+    Rival,
+    RivalWatch,
+    Searching,
+    Standby,
+    is_comparison_due,
+)
 from actcd.archive.writing.recognition import (
     archived_auth,
     check_encryption,
@@ -31,14 +44,13 @@ from actcd.client.errors import EtcdError
 from actcd.override import override
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from actcd.actors.runtime.actor import Dispatcher
     from actcd.archive.writing.jobs.job import World
+    from actcd.archive.writing.lock_states import State
     from actcd.archive.writing.recognition import Tip
 
-_COMPARE_S: Final = 10.0
-"""Interval at which a writer compares the end of the timeline with its store."""
 _STANDBY_TIMEOUT_S: Final = 2.0
 
 
@@ -55,44 +67,24 @@ class LockActor(Job):
     def __init__(self, dispatcher: Dispatcher, world: World, tell: Callable[[object], None], process: str) -> None:
         super().__init__(dispatcher, world, tell)
         self._process = process
+        self._memory = Memory()
+        self._lag = Lag()
+        self._state: State = Searching()
         self._cluster_id = 0
         self._lock: WriterLock | None = None
-        self._is_held = False
-        self._holder = ""
-        self._progress = Progress()
-        self._release: Release | None = None
-        self._has_written = False
-        """Whether the last timeline was held by this process, so that no other writer has to be waited for."""
-        self._lost = 0
-        """The last timeline whose lock was taken from this process."""
-        self._begun = 0
-        """The last timeline that this process has begun."""
-        self._broken = 0
-        """This timeline and earlier ones must not be continued."""
-        self._tip: Tip | None = None
-        """The end of the timeline at the last comparison with the store, while this writer stands by."""
-        self._users_revision = 0
-        """The newest auth revision in the timeline, as of the last listing."""
-        self._disputed = 0
-        """The last timeline whose lock this writer has taken because of `_misses_users`."""
-        self._has_warned = False
-        self._looked_s = self._compared_s = 0.0
+        """The lock of the last timeline that was found."""
         self._newest = Timeline(0, ())
-        self._sample = 0, 0
-        """A revision of the store, and when it was read."""
-        self._activity: object = None
-        self._first_active_s = self._last_active_s = 0.0
-        """When the writer of another store was first and last seen to be active."""
-        self._first_ends: dict[int, int] = {}
-        """The ends of the timelines at that first time."""
+        """The last segments of that timeline."""
+        self._release: Release | None = None
+        self._has_warned = False
 
     @override
     def take(self, message: Progress | Release) -> None:
-        if isinstance(message, Progress):
-            self._progress = message
-        else:
+        if isinstance(message, Release):
             self._release = message
             self.wake()
+        elif isinstance(self._state, Holding):
+            self._state.progress = message
 
     @override
     def retry_pause_s(self, error: Exception) -> float:
@@ -101,247 +93,242 @@ class LockActor(Job):
         return RETRY_S
 
     @override
-    def delays_backup(self, error: Exception) -> bool:
-        lock, world = self._lock, self.world
-        if lock is None or not isinstance(error, EtcdError | ObjectsError):
-            return True
-        if self._is_held:  # uploads do not wait for the lock, and report their own failures
-            return False
-        if not lock.has_other_writer(world.now_s()):  # the failed steps may have missed its activity
+    def investigate(self, error: Exception) -> None:
+        """Look for another writer, whose activity the failed steps may have missed."""
+        lock = self._lock
+        if lock is not None and isinstance(error, EtcdError | ObjectsError) and self.delays_backup(error):
             with suppress(ObjectsError):
-                found = self._list_newest(lock)
-                self._newest = found if found.changes else self._newest
-                lock.is_free(world.now_s(), self._archived)
-        return not lock.has_other_writer(world.now_s())
+                self._list_newest(lock)
+                lock.is_free(self.world.now_s(), self._archived)
+
+    @override
+    def delays_backup(self, error: Exception) -> bool:
+        if self._lock is None or not isinstance(error, EtcdError | ObjectsError):
+            return True
+        # Uploads do not wait for the lock, and report their own failures.
+        return not (isinstance(self._state, Holding) or self._lock.has_other_writer(self.world.now_s()))
 
     @override
     def has_recovered(self) -> bool:
-        return self._is_held or self._tip is not None
+        return not isinstance(self._state, Searching)
 
     @override
     def step(self) -> float | None:
-        world = self.world
+        world, state, lock = self.world, self._state, self._lock
         if self._release is not None:
             return self._end(self._release)
-        if self._lock is None or not (self._is_held or self._tip):
-            self._find()
-        elif not self._is_held:
-            self._stand_by(self._lock)
-        elif not self._lock.keep(world.now_s(), self._progress):
-            self._is_held, self._lost = False, self._lock.timeline
-            world.logger.warning("another writer has taken over the archive", writer=_name(self._lock))
-            self.tell(Displaced())
-            return None
-        elif world.now_s() - self._compared_s >= _COMPARE_S:
-            self._compared_s = world.now_s()
-            with suppress(EtcdError, ObjectsError):  # the other jobs report outages
-                self._check_other_writers(self._lock)
+        if lock is None or isinstance(state, Searching):
+            self._search()
+        elif isinstance(state, Standby):
+            if self._stand_by(state, lock):
+                self._search()
+        elif not self._hold(state, lock):
+            return None  # until Release
         if self._lock is not None and self._lock.is_frozen and not self._has_warned:
             self._has_warned = True
             world.logger.warning("the lock cannot be replaced, so each renewal adds an object", url=world.objects.url)
-        if not (self._is_held or self._tip):  # a timeline has just been begun
+        if isinstance(self._state, Searching):  # a timeline has just been begun
             return 0.01
-        return min(2 * world.poll_s, 1.0) if self._is_held else min(world.poll_s, RENEW_S)
+        return min(2 * world.poll_s, 1.0) if isinstance(self._state, Holding) else min(world.poll_s, RENEW_S)
 
-    def _end(self, release: Release) -> float | None:
-        lock, now_s = self._lock, self.world.now_s()
-        if lock is not None and release.is_broken and not release.is_last:
-            self._broken, self._release = lock.timeline, None  # released only later, or others would continue it
-            self._is_held = False
-            return 0.0
-        if lock is not None and self._is_held:
-            with suppress(ObjectsError):  # it will be stale
-                lock.release(now_s, release.progress)
-        self._is_held, self._release, self._tip = False, None, None
-        if release.is_last:
-            self.tell(Released())
-            return None
-        return min(RETRY_S, self.world.poll_s)
+    @property
+    def _archived(self) -> int:
+        known = self._state.tip.known.revision if isinstance(self._state, Standby) else 0
+        return max(self._newest.last_revision, known)
 
-    # -- the timeline ------------------------------------------------------------------------------------------------
+    def _list_newest(self, lock: WriterLock) -> bool:
+        """List the changes from the newest known segment on. Return False if there are none, as after a merge."""
+        first = self._newest.changes[-1].first_revision if self._newest.changes else 0
+        found = Catalog.of(self.world.objects.list(*changes_from(lock.timeline, first))).newest
+        if found.changes:
+            self._newest = found
+        return bool(found.changes)
 
-    def _find(self) -> None:
+    # -- Searching ---------------------------------------------------------------------------------------------------
+
+    def _search(self) -> None:
         """Find the timeline of the store, and take its lock if that is free."""
-        world, objects, before, self._tip = self.world, self.world.objects, self._tip, None
+        world, objects, before = self.world, self.world.objects, self._state
+        state = self._state = before if isinstance(before, Searching) else Searching()
         cluster_id, _ = cluster_and_revision(world.source)
         if keep_archive(objects, cluster_id, world.clocks().wall_ms, is_first=not self._cluster_id):
             world.logger.info("created an archive", url=objects.url, cluster_id=f"{cluster_id:x}")
         self._cluster_id = cluster_id
         lines = lines_of(objects, list_recent(objects))
         try:
-            tip = find_timeline(world.source, objects, [each for each in lines if each.number > self._broken])
+            tip = find_timeline(world.source, objects, [each for each in lines if each.number > self._memory.broken])
         except OtherHistory as error:
             if lines:
                 check_encryption(objects, read_tip(objects, lines[-1]), world.recipients)
             for line in lines:
-                if before is not None and before.line.number == line.number == self._lost:
+                if isinstance(before, Standby) and before.tip.line.number == line.number == self._memory.lost:
                     # Until this store has a timeline, restores take the clone that has displaced its writer.
-                    self._has_written = has_forked(world.source, objects, before, line.timeline)
-            self._begin(lines, error)
-            return
-        check_encryption(objects, tip, world.recipients)
-        self._activity = None
-        if self._lock is None or self._lock.timeline != tip.line.number:
-            self._lock = WriterLock(objects, tip.line.number, world.options.name, self._process, world.options.every_s)
-        lock, now_s, was_writer = self._lock, world.now_s(), self._has_written
-        position = check_position(world.source, tip.known)
-        self._note(tip, position.revision)
-        auth = archived_auth(objects, tip.line)
-        self._users_revision = auth.revision if auth else 0
-        is_free = self._may_take(lock, now_s, position.revision)
-        if (is_free or self._misses_users(lock)) and lock.take(now_s):
-            self._disputed = self._disputed if is_free else lock.timeline
-            self._is_held, self._has_written, self._tip, self._progress = True, True, None, Progress()
-            complete_ms = tip.line.complete_ms if tip.known.revision else 0
-            self.tell(Acquired(tip, cluster_id, position, auth, complete_ms))
-            return
-        if was_writer or _name(lock) != self._holder:
-            world.logger.info("another writer writes the archive", writer=_name(lock))
-        self._holder = _name(lock)
-        self._report(position.revision)
+                    state.was_writer = has_forked(world.source, objects, before.tip, line.timeline)
+            self._begin(state, lines, error)
+        else:
+            check_encryption(objects, tip, world.recipients)
+            state.rivals = None
+            self._join(tip, was_writer=state.was_writer)
 
-    def _may_take(self, lock: WriterLock, now_s: float, store_revision: int | None) -> bool:
-        assert self._tip is not None
-        if not lock.is_free(now_s, self._archived, store_revision and self._comparable(store_revision)):
-            return False
-        return bool(lock.claim and lock.claim.is_released) or not self._is_reserved(self._tip)
+    def _begin(self, state: Searching, lines: Sequence[Line], reason: OtherHistory) -> None:
+        """Begin a timeline after *lines*. The next search finds it."""
+        world, memory, rival_ends = self.world, self._memory, self._wait_for_rivals(state, lines, reason)
+        number = lines[-1].number + 1 if lines else 1
+        now_ms = world.clocks().wall_ms
+        origin = new_origin(world.source, lines, now_ms, has_restored_log=world.options.has_restored_log)
+        if rival_ends:  # so that readers see at once that the other timeline went on
+            origin = origin._replace(ends=rival_ends)
+        with suppress(ObjectExists):  # another writer was faster, perhaps for the same store
+            world.objects.put_new(origin_path(number), origin.encode())
+            memory.begun = number
+            if lines:
+                world.logger.warning("began a new timeline", timeline=number, reason=str(reason))
+            if memory.broken and self._lock is not None:
+                self._lock.release(world.now_s(), Progress())
+            memory.broken, state.rivals = 0, None
+        state.was_writer = False
 
-    def _misses_users(self, lock: WriterLock) -> bool:
-        """Return whether the store has newer users that the holder of the lock may never archive.
+    def _wait_for_rivals(self, state: Searching, lines: Sequence[Line], reason: OtherHistory) -> Mapping[int, int]:
+        """Raise AnotherStore until it is known whether another store is archived beside this one.
 
-        A holder with this writer's name usually runs on a cloned disk, and then leaves the timeline when it is
-        displaced. If it stays, it is of the same store, so this is tried only once.
+        If one is, return the ends of the timelines before the wait. Otherwise return none.
         """
-        if self._users_revision and self._disputed != lock.timeline and _name(lock) == self.world.options.name:
-            with suppress(EtcdError):
-                return self._comparable(auth_version(self.world.source).revision) > self._users_revision
-        return False
-
-    def _is_reserved(self, tip: Tip) -> bool:
-        """Return whether another writer has just begun the timeline. While it is empty, many stores would match it."""
-        origin = tip.line.origin
-        if origin is None or origin.is_adopted or self._archived or tip.line.number == self._begun:
-            return False
-        return abs(self.world.clocks().wall_ms - origin.began_ms) < STALE_S * 1000
-
-    def _has_rival(self, lines: Sequence[Line], reason: OtherHistory) -> bool:
-        """Return whether another store is archived beside this one. Raises AnotherStore until that is known."""
-        if self._has_written or not lines:
-            return False
+        if state.was_writer or not lines:
+            return {}
         ends = lines[-1].origin.ends if lines[-1].origin else {}  # their writers were waited for then
         held = [it for it in lines if it.end_ms != ends.get(it.number) and it.is_held]
-        active = [(it.claim, it.timeline.last_revision) for it in held]
+        activity = [(it.claim, it.timeline.last_revision) for it in held]
         if of_whole_archive := read_claim(self.world.objects, 0):
-            active.append((of_whole_archive, 0))
+            activity.append((of_whole_archive, 0))
         now_s = self.world.now_s()
-        if self._activity is None:
-            self._first_active_s, self._first_ends = now_s, {each.number: each.end_ms for each in lines}
-        if active != self._activity:
-            self._activity, self._last_active_s = active, now_s
-        if self._last_active_s - self._first_active_s > STALE_S:
-            return True
-        if active and now_s - self._last_active_s < STALE_S:
+        state.rivals = state.rivals or RivalWatch(now_s, {each.number: each.end_ms for each in lines})
+        rival = state.rivals.observe(activity, now_s)
+        if rival is Rival.UNDECIDED:
             raise AnotherStore(
                 f"this store is not archived yet: it continues no timeline of {self.world.objects.url}, and waits up "
                 f"to {2 * STALE_S:.0f} s for the writer of the other store to end"
             ) from reason
+        return state.rivals.first_ends if rival is Rival.ACTIVE else {}
+
+    def _join(self, tip: Tip, *, was_writer: bool) -> None:
+        """Stand by at the timeline that the store continues, and take its lock if possible."""
+        world, objects, memory = self.world, self.world.objects, self._memory
+        if self._lock is None or self._lock.timeline != tip.line.number:
+            self._lock = WriterLock(objects, tip.line.number, world.options.name, self._process, world.options.every_s)
+        lock, now_s = self._lock, world.now_s()
+        position = check_position(world.source, tip.known)
+        found_ms = world.clocks().monotonic_ms
+        state = self._state = Standby(tip, compared_s=found_ms / 1000, looked_s=found_ms / 1000)
+        self._newest = tip.line.timeline
+        self._lag.begin(position.revision, found_ms)
+        auth = archived_auth(objects, tip.line)
+        memory.users_revision = auth.revision if auth else 0
+        is_free = self._may_take(state, lock, now_s, position.revision)
+        if (is_free or self._misses_users(state, lock)) and lock.take(now_s):
+            if not is_free:
+                memory.disputed = lock.timeline
+            self._state = Holding(state.compared_s)
+            complete_ms = tip.line.complete_ms if tip.known.revision else 0
+            self.tell(Acquired(tip, self._cluster_id, position, auth, complete_ms))
+            return
+        if was_writer or _name(lock) != memory.holder:
+            world.logger.info("another writer writes the archive", writer=_name(lock))
+        memory.holder = _name(lock)
+        self._report(state, lock, position.revision)
+
+    # -- Standby -----------------------------------------------------------------------------------------------------
+
+    def _stand_by(self, state: Standby, lock: WriterLock) -> bool:
+        """Poll the lock. Less often, see whether the archive follows the store. Return whether a search is due."""
+        now_s, revision = self.world.now_s(), None
+        if state.is_look_due(lock.claim, now_s):
+            state.looked_s = now_s
+            cluster_id, revision = cluster_and_revision(self.world.source, _STANDBY_TIMEOUT_S)
+            if cluster_id != self._cluster_id:
+                return True
+            is_due = is_comparison_due(state, now_s)
+            if (revision != self._archived or is_due) and not self._list_newest(lock) and self._newest.changes:
+                return True  # the last segment was merged, or is lost
+            needs_comparison = is_due or not state.tip.is_confirmed
+            if needs_comparison and (not self._compare(state, lock) or self._misses_users(state, lock)):
+                return True
+            self._report(state, lock, revision)
+        return self._may_take(state, lock, now_s, revision)
+
+    def _may_take(self, state: Standby, lock: WriterLock, now_s: float, store_revision: int | None) -> bool:
+        if not lock.is_free(now_s, self._archived, store_revision and state.comparable(store_revision)):
+            return False
+        if lock.claim and lock.claim.is_released:
+            return True
+        origin = state.tip.line.origin
+        return not self._memory.is_reserved(lock.timeline, origin, self._archived, self.world.clocks().wall_ms)
+
+    def _misses_users(self, state: Standby, lock: WriterLock) -> bool:
+        """Return whether the store has newer users that the holder of the lock may never archive."""
+        if self._memory.may_dispute(lock.timeline, _name(lock), self.world.options.name):
+            with suppress(EtcdError):
+                return state.comparable(auth_version(self.world.source).revision) > self._memory.users_revision
         return False
 
-    def _begin(self, lines: Sequence[Line], reason: OtherHistory) -> None:
-        world, has_rival = self.world, self._has_rival(lines, reason)
-        number = lines[-1].number + 1 if lines else 1
-        now_ms = world.clocks().wall_ms
-        origin = new_origin(world.source, lines, now_ms, has_restored_log=world.options.has_restored_log)
-        if has_rival:  # so that readers see at once that the other timeline went on
-            origin = origin._replace(ends=self._first_ends)
-        with suppress(ObjectExists):  # another writer was faster, perhaps for the same store
-            world.objects.put_new(origin_path(number), origin.encode())
-            self._begun = number
-            if lines:
-                world.logger.warning("began a new timeline", timeline=number, reason=str(reason))
-            if self._broken and self._lock is not None:
-                self._lock.release(world.now_s(), Progress())
-            self._broken, self._activity = 0, None
-        self._has_written = False
+    def _compare(self, state: Standby, lock: WriterLock) -> bool:
+        """Return whether the end of the timeline is still that of this store."""
+        world = self.world
+        try:
+            state.tip = confirm_end(world.source, world.objects, Timeline(lock.timeline, self._newest.entries))
+        except (ObjectsError, OtherHistory):  # a segment may have been merged; if the archive is down, a search fails
+            return False
+        state.compared_s = world.now_s()
+        return True
 
-    def _list_newest(self, lock: WriterLock) -> Timeline:
-        """Return the segments of changes from the newest one of the last listing on."""
-        first = self._newest.changes[-1].first_revision if self._newest.changes else 0
-        return Catalog.of(self.world.objects.list(*changes_from(lock.timeline, first))).newest
+    def _report(self, state: Standby, lock: WriterLock, store_revision: int) -> None:
+        archived = self._archived
+        since_ms = self._lag.observe(archived, state.looked_s, store_revision, self.world.clocks().monotonic_ms)
+        self.tell(StandingBy(lock.timeline, archived, max(store_revision - archived, 0), since_ms))
 
-    def _check_other_writers(self, lock: WriterLock) -> None:
+    # -- Holding -----------------------------------------------------------------------------------------------------
+
+    def _hold(self, state: Holding, lock: WriterLock) -> bool:
+        """Renew the lock. Return False if another writer has taken it."""
+        world = self.world
+        if not lock.keep(world.now_s(), state.progress):
+            self._state, self._memory.lost = Searching(was_writer=True), lock.timeline
+            world.logger.warning("another writer has taken over the archive", writer=_name(lock))
+            self.tell(Displaced())
+            return False
+        if is_comparison_due(state, world.now_s()):
+            state.compared_s = world.now_s()
+            with suppress(EtcdError, ObjectsError):  # the other jobs report outages
+                self._check_other_writers(state, lock)
+        return True
+
+    def _check_other_writers(self, state: Holding, lock: WriterLock) -> None:
         """Raise BrokenTimeline if another store writes this timeline, too. Restores would take the one that is ahead.
 
         If the bucket forbids replacing objects, writers of 0.2.0 write without taking the lock.
         """
-        world, found = self.world, self._list_newest(lock)
-        if not found.changes:  # merged
+        if not self._list_newest(lock):
             return
-        self._newest = found
-        if found.last_revision > self._progress.revision:
+        world, found = self.world, self._newest
+        if found.last_revision > state.progress.revision:
             # Behind a balancer, the raft index may be that of a member that lags. A copy has the same log anyway.
             confirm_end(world.source, world.objects, found, by_raft_log=False)
         elif lock.is_frozen:
             check_last_overlap(found, cache(lambda entry: world.objects.segment(entry.path, entry.size_bytes)))
 
-    # -- standing by -------------------------------------------------------------------------------------------------
-
-    @property
-    def _archived(self) -> int:
-        return max(self._newest.last_revision, self._tip.known.revision if self._tip else 0)
-
-    def _comparable(self, store_revision: int) -> int:
-        """Return 0 for a store that may be another one, so that it displaces no writer that is alive."""
-        return store_revision if self._tip and self._tip.is_confirmed else 0
-
-    def _note(self, tip: Tip, store_revision: int) -> None:
-        now = self.world.clocks()
-        self._tip, self._newest, self._has_written = tip, tip.line.timeline, False
-        self._looked_s = self._compared_s = now.monotonic_ms / 1000
-        if not self._sample[0] or self._sample[0] > store_revision:
-            self._sample = store_revision, now.monotonic_ms
-
-    def _stand_by(self, lock: WriterLock) -> None:
-        """Poll the lock. Less often, see whether the archive follows the store, by a listing if that changes."""
-        world, now_s = self.world, self.world.now_s()
-        revision = None
-        if now_s - self._looked_s >= min(lock.claim.within_s if lock.claim else 0, RENEW_S):
-            self._looked_s = now_s
-            cluster_id, revision = cluster_and_revision(world.source, _STANDBY_TIMEOUT_S)
-            if cluster_id != self._cluster_id:
-                self._find()
-                return
-            is_due = now_s - self._compared_s >= _COMPARE_S
-            if revision != self._archived or is_due:
-                found = self._list_newest(lock)
-                if self._newest.changes and not found.changes:  # merged, or lost
-                    self._find()
-                    return
-                self._newest = found if found.changes else self._newest
-            if (is_due or not self._comparable(1)) and (not self._compare(lock) or self._misses_users(lock)):
-                self._find()
-                return
-            self._report(revision)
-        if self._may_take(lock, now_s, revision):
-            self._find()
-
-    def _compare(self, lock: WriterLock) -> bool:
-        """Return whether the end of the timeline is still that of this store."""
-        world = self.world
-        try:
-            self._tip = confirm_end(world.source, world.objects, Timeline(lock.timeline, self._newest.entries))
-        except (ObjectsError, OtherHistory):  # a segment may have been merged; if the archive is down, _find fails too
-            return False
-        self._compared_s = world.now_s()
-        return True
-
-    def _report(self, store_revision: int) -> None:
-        assert self._lock is not None
-        is_behind = self._archived < self._sample[0] and self._sample[1] < self._looked_s * 1000 - 1
-        missing = max(store_revision - self._archived, 0)
-        self.tell(StandingBy(self._lock.timeline, self._archived, missing, self._sample[1] if is_behind else None))
-        if not is_behind:
-            self._sample = store_revision, self.world.clocks().monotonic_ms
+    def _end(self, release: Release) -> float | None:
+        """Leave the timeline after a session, or at the end of the writer."""
+        lock, was_held = self._lock, isinstance(self._state, Holding)
+        self._state, self._release = Searching(was_writer=True), None
+        if lock is not None and release.is_broken and not release.is_last:
+            self._memory.broken = lock.timeline  # released only later, or others would continue it
+            return 0.0
+        if lock is not None and was_held:
+            with suppress(ObjectsError):  # it will be stale
+                lock.release(self.world.now_s(), release.progress)
+        if release.is_last:
+            self.tell(Released())
+            return None
+        return min(RETRY_S, self.world.poll_s)
 
 
 def _name(lock: WriterLock) -> str:
