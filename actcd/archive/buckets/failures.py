@@ -1,4 +1,7 @@
-"""Translates the errors of obstore, most of which differ only in their texts, to those of the archive."""
+"""Translates the errors of obstore, most of which differ only in their texts, to those of the archive.
+
+tests/unit/archive/buckets/test_failures.py has the responses of the three clouds.
+"""
 
 from __future__ import annotations
 
@@ -15,22 +18,37 @@ _ANSWER = re.compile(r"<Code>(.*?)</Code>\s*<Message>(.*?)</Message>", re.DOTALL
 """The error in a response of S3 and Azure."""
 _ENDPOINT = re.compile(r"(https?://[^/\s]+)")
 _CAUSE = re.compile(r'(?:message|error|Error)[:(] ?"(.*?)"')
-_DENIED = re.compile(r"status code: 40[13] |Immutab")
-_BUSY = re.compile(r"status code: (?:408|429|50[0234]) ")
+_STATUS = re.compile(r"(?:status code: |\(code: )(\d{3})\b")
+"""The second form is that of a deletion on Azure, which is a part of a batch, and has no code."""
+_CODE = re.compile(r"<Code>(.*?)</Code>")
 _DISCONNECTED = re.compile(r"HTTP error: ")
-_COLD = re.compile(r"InvalidObjectState|BlobArchived|BlobBeingRehydrated")
-_MISSING_BUCKET = re.compile(r"NoSuchBucket|ContainerNotFound|The specified bucket does not exist")
+
+_COLD = {"InvalidObjectState", "BlobArchived", "BlobBeingRehydrated"}
+_MISSING_BUCKET = {"NoSuchBucket", "ContainerNotFound", "ContainerBeingDeleted"}
+_BUSY = {408, 429, 500, 502, 503, 504}
+_BUSY_CODES = {"SlowDown", "InternalError", "RequestTimeout", "OperationAborted", "ConditionalRequestConflict"}
+"""S3 also sends these with the status 200, 400 or 409."""
+_DENIED = {401, 403}
+_DENIED_CODES = {"ExpiredToken", "InvalidToken"}
+"""S3 sends these with the status 400."""
+_CONFLICT = {409, 412}
+"""obstore reports these as an existing object, for any request. Azure also uses them for immutable and leased blobs."""
+_RETAINED_CODES = {"RetentionPolicyNotMet", "ObjectUnderActiveHold"}
+"""Google sends these with the status 403."""
 
 
 @contextmanager
-def translated(url: str, path: str = "") -> Iterator[None]:
-    """Raise ObjectsError if a request for the object *path* in the bucket at *url* fails."""
+def translated(url: str, path: str = "", *, creates: bool = False) -> Iterator[None]:
+    """Raise ObjectsError if a request for the object *path* in the bucket at *url* fails.
+
+    Only a request that *creates* the object, and would not replace one, can fail with ObjectExists.
+    """
     from obstore import exceptions
 
     try:
         yield
     except (exceptions.BaseError, OSError, ValueError) as error:
-        raise _of_object(error, url, path) or _of_bucket(error, url) from error
+        raise _translate(error, url, path, creates=creates) from error
     except BaseException as error:
         if type(error).__name__ != "PanicException":  # a panic in Rust, whose class cannot be imported
             raise
@@ -40,30 +58,29 @@ def translated(url: str, path: str = "") -> Iterator[None]:
         ) from error
 
 
-def _of_object(error: Exception, url: str, path: str) -> ObjectsError | None:
+def _translate(error: Exception, url: str, path: str, *, creates: bool) -> ObjectsError:
+    """Decide by the response's status and code. The rest of the text has names that the user has chosen."""
     from obstore import exceptions
 
-    where = f"{url}: {path}" if path else url
-    if _COLD.search(str(error)):
-        return ColdObject.of(url, path)
-    if _MISSING_BUCKET.search(str(error)):
+    text, where = str(error), f"{url}: {path}" if path else url
+    status = int(found[1]) if (found := _STATUS.search(text)) else 0
+    code = found[1] if (found := _CODE.search(text)) else ""
+    if code in _MISSING_BUCKET or "The specified bucket does not exist" in text:
         return ObjectsError(f"{url} cannot be used: its bucket does not exist. Create it first")
-    if isinstance(error, FileNotFoundError | exceptions.NotFoundError):
-        return NoSuchObject(f"{where} does not exist")
-    if isinstance(error, exceptions.AlreadyExistsError | exceptions.PreconditionError):
-        return ObjectExists(f"{where} exists")
-    return None
-
-
-def _of_bucket(error: Exception, url: str) -> ObjectsError:
-    from obstore import exceptions
-
-    denials = (exceptions.UnauthenticatedError, exceptions.PermissionDeniedError, PermissionError)
-    if isinstance(error, denials) or _DENIED.search(str(error)):
-        return Denied(f"{url} refuses access: check the credentials: {summary(error)}")
-    if _BUSY.search(str(error)):
+    if status in _BUSY or code in _BUSY_CODES:
         return Busy(f"{url} is busy or failing: {summary(error)}")
-    kind = Disconnected if _DISCONNECTED.search(str(error)) else ObjectsError
+    if creates and isinstance(error, exceptions.AlreadyExistsError | exceptions.PreconditionError):
+        return ObjectExists(f"{where} exists")
+    if code in _COLD:
+        return ColdObject.of(url, path)
+    if isinstance(error, FileNotFoundError | exceptions.NotFoundError) and code != "NoSuchUpload":
+        return NoSuchObject(f"{where} does not exist")
+    if status in _CONFLICT or code in _RETAINED_CODES:
+        return Denied(f"{where} is protected by the bucket: {summary(error)}")
+    denials = (exceptions.UnauthenticatedError, exceptions.PermissionDeniedError, PermissionError)
+    if isinstance(error, denials) or status in _DENIED or code in _DENIED_CODES:
+        return Denied(f"{url} refuses access: check the credentials: {summary(error)}")
+    kind = Disconnected if _DISCONNECTED.search(text) else ObjectsError
     return kind(f"{url} cannot be reached: {summary(error)}")
 
 

@@ -27,6 +27,7 @@ from actcd.archive.buckets.retries import Retries
 from actcd.archive.buckets.settings import aws_profile, open_endpoint, private_ca, timeout_of
 from actcd.archive.errors import (
     ArchiveError,
+    ColdObject,
     Denied,
     MissingPackages,
     NoSuchObject,
@@ -181,10 +182,10 @@ class Objects(ABC):
         )
 
     def put_segment(self, path: str, data: bytes | ScratchFile) -> None:
-        """Like `put`, but an object that must not be replaced is accepted: an earlier attempt has written it."""
+        """Like `put`, but an object that cannot be replaced is accepted: an earlier attempt has written it."""
         try:
             self.put(path, data)
-        except Denied:
+        except (ColdObject, Denied):
             with suppress(ObjectsError):
                 self.size(path)
                 return
@@ -249,7 +250,7 @@ class Bucket(Objects):
     def put_new(self, path: str, data: bytes) -> None:
         if self._has_conditions:
             try:
-                with self._errors(path):
+                with self._errors(path, creates=True):
                     self._upload(path, data, "create")
             except ObjectsError as error:
                 if not _NO_CONDITIONS.search(str(error.__cause__)):
@@ -295,8 +296,8 @@ class Bucket(Objects):
 
         return self._retries.run(attempt) if self._retries else attempt()
 
-    def _errors(self, path: str = "") -> AbstractContextManager[None]:
-        return translated(self.url, path)
+    def _errors(self, path: str = "", *, creates: bool = False) -> AbstractContextManager[None]:
+        return translated(self.url, path, creates=creates)
 
     def _store_for(self, size_bytes: int) -> Any:
         return self._patient_store if size_bytes >= LARGE_BYTES else self._store

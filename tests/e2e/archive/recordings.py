@@ -28,10 +28,10 @@ class MemoryBucket(Bucket):
         super().__init__(MemoryStore(), "memory:")
         self.is_down = False
 
-    def _errors(self, path=""):
+    def _errors(self, path="", *, creates=False):
         if self.is_down:
             raise ObjectsError("memory: is down")
-        return super()._errors(path)
+        return super()._errors(path, creates=creates)
 
     @property
     def catalog(self):

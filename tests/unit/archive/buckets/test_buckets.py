@@ -22,7 +22,7 @@ from actcd.archive.buckets import retries
 from actcd.archive.buckets import settings as bucket_settings
 from actcd.archive.buckets.objects import Folder, open_objects
 from actcd.archive.buckets.settings import open_endpoint
-from actcd.archive.errors import ArchiveError, Busy, ColdObject, Denied, ObjectExists, ObjectsError
+from actcd.archive.errors import ArchiveError, Busy, Denied, ObjectExists, ObjectsError
 from actcd.extension import Founding, FoundingRefused
 from actcd.extensions.archive_start import guard_founding
 
@@ -243,13 +243,6 @@ def test_keys_that_are_renewed_in_the_file_of_a_profile_are_used(server, monkeyp
         (tmp_path / "keys").write_text(f"[backup]\naws_access_key_id = {key}\naws_secret_access_key = x\n")
         assert credentials()["access_key_id"] == key
     assert not server.requests
-
-
-@pytest.mark.parametrize("refusal", [(403, "InvalidObjectState"), (409, "BlobArchived")])
-def test_cold_storage_is_named(server, refusal):
-    server.refusal = lambda _: refusal
-    with pytest.raises(ColdObject, match=f"{URL}: a is in cold storage"):
-        open_objects(URL).get_range("a", 0, 1)
 
 
 @pytest.mark.parametrize("status", [429, 500, 503])
