@@ -37,8 +37,9 @@ class Pruning(NamedTuple):
 def plan_pruning(objects: Objects, lines: Sequence[Line], now_ms: int, policy: Policy, only: int = 0) -> Pruning:
     """Choose the segments to remove from all *lines*, or *only* from one. No key is needed. Raises ObjectsError."""
     read = cache(lambda entry: check(objects.segment(entry.path, entry.size_bytes), entry))
-    if any(each.is_held for each in lines):  # otherwise the archive is retired, which explains the gap until now
-        now_ms = counted_now_ms((each.timeline for each in lines), now_ms, policy)
+    counted_ms = counted_now_ms((each.timeline for each in lines), now_ms, policy)
+    if counted_ms != now_ms and any(each.is_held for each in lines):  # a retired archive explains the gap until now
+        now_ms = counted_ms
     entries: list[Entry] = []
     faults: list[str] = []
     cold: list[str] = []

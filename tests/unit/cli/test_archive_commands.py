@@ -7,6 +7,7 @@ import os
 import shlex
 import signal
 import sys
+import time
 from typing import TYPE_CHECKING
 
 import google_crc32c
@@ -14,7 +15,7 @@ import pytest
 
 from actcd.archive import Archive
 from actcd.archive.buckets.objects import Folder
-from actcd.archive.errors import ColdObject
+from actcd.archive.errors import ColdObject, Denied
 from actcd.archive.format.layout import Position, Stamp
 from actcd.archive.moments import show_moment
 from actcd.archive.timelines.writer_lock import Progress, WriterLock
@@ -117,6 +118,20 @@ def test_old_segments_are_pruned_only_on_request(source, tmp_path, capsys):
     run("prune", tmp_path / "archive", "--yes")
     assert segments(tmp_path, "changes") == []
     run("verify", tmp_path / "archive")
+
+
+def test_pruning_reads_no_file_of_an_archive_that_is_up_to_date(source, tmp_path, capsys, monkeypatch):
+    """Its files have the mode 0600, but others can see that there is nothing to remove."""
+
+    def deny(_folder, path, *_):
+        raise Denied(path)
+
+    source.save()
+    monkeypatch.setattr(time, "time", lambda: time_of(source.revision + 60) / 1000)
+    monkeypatch.setattr(Folder, "get", deny)
+    monkeypatch.setattr(Folder, "get_range", deny)
+    run("prune", tmp_path / "archive", "--yes")
+    assert "nothing to remove" in capsys.readouterr().out
 
 
 def test_a_date_far_ahead_prunes_nothing_until_the_writer_has_been_stopped(source, tmp_path, capsys):
