@@ -6,6 +6,7 @@
     0001/auth/LAST-LAST-TIME.seg                  users and roles after a change
     0001/timeline.json, 0001/writer.json          its origin (origin.py), and its writer (writer_lock.py)
     0001/writers/NUMBER.json                      later writers, if objects cannot be replaced (claims.py)
+    archive.json.copies/NUMBER                    stands in for a cold object that cannot be replaced (descriptors.py)
     0002/...                                      the cluster after it was restored to an earlier state
 
 TIME is that of LAST. Segments may overlap: small ones remain for a while after a merged one has replaced them.

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.archive.errors import ArchiveError, NoSuchObject, ObjectExists
 from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.format.layout import FORMAT
+from actcd.archive.timelines.descriptors import change_descriptor, read_descriptor, renew_descriptor
 from actcd.archive.timelines.origin import origin_path
 from actcd.archive.timelines.recent import list_recent
 from actcd.core.membership.succession import are_related
@@ -45,7 +46,7 @@ class Identity(NamedTuple):
 
 def read_identity(objects: Objects) -> Identity:
     """Return the identity of an archive. Raises NoSuchObject if there is none, and Refused for a newer format."""
-    data = objects.get(IDENTITY)
+    data = read_descriptor(objects, IDENTITY)
     try:
         found = json.loads(data)
         identity = Identity(int(found["format"]), f"{int(found['cluster_id'], 16):x}", str(found["created"]))
@@ -103,7 +104,7 @@ def keep_archive(objects: Objects, cluster_id: int, now_ms: int, *, is_first: bo
 
 def replace_identity(objects: Objects, cluster_id: int, now_ms: int) -> None:
     """Write `archive.json` without reading it, for a writer that it has admitted before."""
-    objects.put(IDENTITY, Identity(FORMAT, f"{cluster_id:x}", _date_text(now_ms)).encode())
+    renew_descriptor(objects, IDENTITY, Identity(FORMAT, f"{cluster_id:x}", _date_text(now_ms)).encode())
 
 
 def _date_text(time_ms: int) -> str:
@@ -117,5 +118,6 @@ def set_owner(objects: Objects, lines: Sequence[Line], cluster_id: int) -> None:
         return
     for line in lines:
         if line.origin and not line.origin.cluster_id:
-            objects.put(origin_path(line.number), line.origin._replace(cluster_id=identity.owner_id).encode())
-    objects.put(IDENTITY, identity._replace(cluster_id=f"{cluster_id:x}").encode())
+            origin = line.origin._replace(cluster_id=identity.owner_id)
+            change_descriptor(objects, origin_path(line.number), origin.encode())
+    change_descriptor(objects, IDENTITY, identity._replace(cluster_id=f"{cluster_id:x}").encode())

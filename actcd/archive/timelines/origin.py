@@ -6,8 +6,9 @@ import json
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.archive.errors import ColdObject, Denied, NoSuchObject, ObjectExists
+from actcd.archive.errors import ColdObject, Denied, NoSuchObject
 from actcd.archive.format.layout import Position
+from actcd.archive.timelines.descriptors import read_descriptor, renew_descriptor
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -43,7 +44,7 @@ def origin_path(timeline: int) -> str:
 def read_origin(objects: Objects, timeline: int) -> Origin | None:
     """Return the origin; None if it is missing, as in archives from before 0.1.0, or unreadable."""
     try:
-        found = json.loads(objects.get(origin_path(timeline)))
+        found = json.loads(read_descriptor(objects, origin_path(timeline)))
         position, cluster_id = Position(*map(int, found["position"])), int(found.get("cluster_id", 0))
         origin = Origin(
             int(found["began_ms"]),
@@ -60,9 +61,9 @@ def read_origin(objects: Objects, timeline: int) -> Origin | None:
 
 
 def keep_origin(objects: Objects, timeline: int, known: Origin | None) -> Origin | None:
-    """Write the *known* origin again if it has expired. Return the origin."""
+    """Write the *known* origin again if it has expired or is cold. Return the origin."""
     stored = read_origin(objects, timeline)
     if known and not stored:
-        with suppress(Denied, ObjectExists):
-            objects.put(origin_path(timeline), known.encode())
+        with suppress(Denied):
+            renew_descriptor(objects, origin_path(timeline), known.encode())
     return stored or known

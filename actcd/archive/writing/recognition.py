@@ -180,9 +180,23 @@ def has_forked(source: Source, objects: Objects, before: Tip, now: Timeline) -> 
 def find_timeline(source: Source, objects: Objects, lines: Sequence[Line]) -> Tip:
     """Return the end of the timeline that the store continues. Raises OtherHistory if there is none.
 
-    Raises ColdObject if only a cold segment can decide that.
+    Raises ColdObject if only a cold object can decide that. While `archive.json` is cold, the store must prove by
+    digests that the archive is its own.
     """
-    cluster_id, owner_id = cluster_and_revision(source)[0], read_identity(objects).owner_id
+    cluster_id = cluster_and_revision(source)[0]
+    try:
+        owner_id = read_identity(objects).owner_id
+    except ColdObject:
+        with suppress(OtherHistory):
+            tip = _find_among(source, objects, lines, cluster_id, owner_id=cluster_id)
+            if tip.is_confirmed and tip.known.digests:
+                return tip
+        raise
+    return _find_among(source, objects, lines, cluster_id, owner_id)
+
+
+def _find_among(source: Source, objects: Objects, lines: Sequence[Line], cluster_id: int, owner_id: int) -> Tip:
+    """Search the timelines of *cluster_id*. One whose origin names no cluster belongs to *owner_id*."""
     own = [line for line in lines if ((line.origin and line.origin.cluster_id) or owner_id) == cluster_id]
     tips = [_with_added_claim(objects, read_tip(objects, line)) for line in own]
     tips = [tip for tip in tips if tip.line.origin or tip.known.revision]  # any store would fit the others

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.archive.errors import ColdObject, NoSuchObject, OtherHistory
 from actcd.archive.format.catalog import Catalog, Timeline, changes_from
 from actcd.archive.timelines.addresses import read_peer_urls
+from actcd.archive.timelines.descriptors import change_descriptor
 from actcd.archive.timelines.identity import Refused, read_identity, set_owner
 from actcd.archive.timelines.lineage import Line, lines_of
 from actcd.archive.timelines.origin import origin_path
@@ -72,7 +73,7 @@ def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float]
         earliest_ms = max((each.end_ms for each in lines if each.number < own.number), default=own.began_ms)
         origin = own.origin or new._replace(began_ms=min(earliest_ms, own.began_ms))
         origin = origin._replace(ends=new.ends, cluster_id=new.cluster_id, is_adopted=True)
-        objects.put(origin_path(own.number), origin.encode())
+        change_descriptor(objects, origin_path(own.number), origin.encode())
         return own.number
     number = lines[-1].number + 1 if lines else 1
     objects.put_new(origin_path(number), new._replace(is_adopted=True).encode())

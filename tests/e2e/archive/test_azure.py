@@ -7,13 +7,17 @@ import subprocess
 from base64 import b64encode
 from contextlib import closing, suppress
 from http.client import HTTPConnection
+from urllib.parse import urlsplit
 
 import pytest
 
 from actcd import Client
 from actcd.archive.buckets.objects import open_objects
-from actcd.archive.errors import ObjectExists, ObjectsError
+from actcd.archive.errors import ColdObject, ObjectExists, ObjectsError
 from actcd.archive.format.catalog import Catalog
+from actcd.archive.timelines.identity import read_identity
+from actcd.archive.writing.jobs import maintain
+from tests.e2e.archive.commands import reaches
 from tests.e2e.archive.recordings import assert_equal, recording
 from tests.e2e.harness import ROOT, reserve_port, wait_for
 from tests.support.listings import assert_lists_in_pages
@@ -30,16 +34,23 @@ pytestmark = [
 ]
 
 
-def create_container(port, name):
-    """Return whether the container was created. obstore has no such request."""
-    path, version = f"/{ACCOUNT}/{name}", "2023-11-03"
-    signed = "PUT" + "\n" * 12 + f"x-ms-version:{version}\n/{ACCOUNT}{path}\nrestype:container"
+def send(port, path, query, more=None):
+    """Return the status of a PUT for which obstore has no request; 0 without a connection."""
+    headers = {**(more or {}), "x-ms-version": "2023-11-03"}
+    lines = "".join(f"{name}:{value}\n" for name, value in sorted(headers.items()))
+    signed = "PUT" + "\n" * 12 + f"{lines}/{ACCOUNT}/{ACCOUNT}/{path}\n{query.replace('=', ':')}"
     signature = b64encode(hmac.digest(SECRET, signed.encode(), "sha256")).decode()
-    headers = {"x-ms-version": version, "authorization": f"SharedKey {ACCOUNT}:{signature}"}
+    headers["authorization"] = f"SharedKey {ACCOUNT}:{signature}"
     with suppress(OSError), closing(HTTPConnection("127.0.0.1", port, timeout=WAIT_S)) as connection:
-        connection.request("PUT", f"{path}?restype=container", headers=headers)
-        return connection.getresponse().status == 201
-    return False
+        connection.request("PUT", f"/{ACCOUNT}/{path}?{query}", headers=headers)
+        return connection.getresponse().status
+    return 0
+
+
+def move_to_archive_tier(options, paths):
+    port = urlsplit(options["endpoint"]).port
+    for path in paths:
+        assert send(port, f"backups/etcd/{path}", "comp=tier", {"x-ms-access-tier": "Archive"}) == 200
 
 
 @pytest.fixture
@@ -52,7 +63,7 @@ def options(tmp_path):
         environment = {**os.environ, "AZURITE_ACCOUNTS": f"{ACCOUNT}:{key}"}
         with subprocess.Popen([*command, "--inMemoryPersistence"], cwd=tmp_path, env=environment) as process:
             try:
-                wait_for(lambda: create_container(port, "backups"), WAIT_S, "Azurite has a container")
+                wait_for(lambda: send(port, "backups", "restype=container") == 201, WAIT_S, "Azurite has a container")
                 yield {"endpoint": f"http://127.0.0.1:{port}/{ACCOUNT}", "account_name": ACCOUNT, "account_key": key}
             finally:
                 process.kill()
@@ -73,6 +84,34 @@ def test_a_container_holds_the_state_of_the_source(options, make_server):
     objects.delete(["missing"])
     with pytest.raises(ObjectExists):
         objects.put_new("archive.json", b"{}")
+
+
+def test_writers_go_on_when_the_small_objects_are_in_the_archive_tier(options, make_server, monkeypatch):
+    """The first time, a writer is running. The second time, none is, and the lock and the copies are moved, too."""
+    monkeypatch.setattr(maintain, "ROUND_S", 0.2)
+    objects, server = open_objects("az://backups/etcd", options=options), make_server()
+    descriptors = ["archive.json", "0001/timeline.json", "0001/members.json"]
+
+    def has(*paths):
+        wait_for(lambda: set(paths) <= dict(objects.list()).keys(), WAIT_S, f"{paths} exist")
+
+    with Client(server.endpoint) as client:
+        with recording(server, objects):
+            reaches(objects, client.put("a", 1))
+            has(*descriptors)
+            owner_id = read_identity(objects).owner_id
+            move_to_archive_tier(options, descriptors)
+            with pytest.raises(ColdObject):
+                objects.put("archive.json", b"{}")
+            has(*(f"{path}.copies/000001" for path in descriptors))
+            reaches(objects, client.put("a", 2))
+        move_to_archive_tier(options, [path for path, _ in objects.list() if ".json" in path])
+        with recording(server, objects) as (writer, _):
+            reaches(objects, client.put("a", 3))
+            has("archive.json.copies/000002", "0001/members.json.copies/000002")
+            assert writer.status().failure_count == 0
+    assert read_identity(objects).owner_id == owner_id
+    assert_equal(server, objects)
 
 
 def test_a_refused_request_names_the_remedy(options):

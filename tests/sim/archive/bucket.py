@@ -27,6 +27,10 @@ class SimulatedBucket:
         self.versions_max = None
         self.refuses_upload = lambda _path: False
         self.cold = set()
+        self.is_azure = False
+        """Azure replaces no cold object."""
+        self.loses_response = lambda _path: False
+        """Whether an upload is stored, but answered with a timeout."""
         self.old_names = []
         """Sorted sequences of further names, which only appear in listings. They stand for earlier days."""
         self.counts = Counter()
@@ -78,6 +82,7 @@ class SimulatedBucket:
         for path in self.older_than(age_s):
             del self.versions[path]
             del self.objects[path]
+            self.cold.discard(path)
             self.harmed_s = self.scheduler.now_s
         for timeline in self.began_s.keys() - {each.number for each in Catalog.of(Access(self).list()).timelines}:
             del self.began_s[timeline]  # its number may be used again
@@ -151,6 +156,8 @@ class Access(Objects):
             raise ObjectExists(f"{path} exists")
         if bucket.denies_overwrites and path in bucket.objects:
             raise Denied(f"{path} is retained")
+        if bucket.is_azure and path in bucket.cold:
+            raise ColdObject.of(self.url, path)
         if bucket.refuses_upload(path) or (path.endswith("writer.json") and bucket.is_at_limit(path)):
             raise ObjectsError(f"{path} is refused")
         bucket.versions[path] += 1
@@ -160,6 +167,8 @@ class Access(Objects):
             bucket.began_s.setdefault(int(path[:4]), bucket.scheduler.now_s)
         if (entry := parse(path)) and self._store is not None:
             bucket.note_writer(entry.timeline, self._store())
+        if self._store is not None and bucket.loses_response(path):
+            raise Busy("OperationTimedOut")
 
     def put_new(self, path, data):
         self.put(path, data, is_new=True)
@@ -170,3 +179,4 @@ class Access(Objects):
             if self._bucket.denies_deletes and self._store is not None:
                 raise Denied("deletion is not permitted")
             self._bucket.objects.pop(path, None)
+            self._bucket.cold.discard(path)

@@ -2,11 +2,16 @@
 
 import random
 from collections import Counter
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
+from actcd.archive.errors import ColdObject
 from actcd.archive.format.catalog import BASE, CHANGES, Entry, parse
 from actcd.archive.reading.archive import LastStates
+from actcd.archive.timelines.addresses import read_peer_urls
+from actcd.archive.timelines.identity import read_identity
+from actcd.archive.timelines.origin import read_origin
 from actcd.archive.timelines.retention import DAY_MS, HOUR_MS, Policy
+from tests.sim.archive.bucket import Access
 from tests.sim.archive.simulation import BASE_EVERY_S, Simulation
 
 FIRST_REVISION = 10**9
@@ -105,7 +110,7 @@ REFUSED_UPLOADS = {
     "merged segments": is_merged,
     "the lock": lambda path, _: path.endswith("writer.json"),
 }
-FAULTS = (*REFUSED_UPLOADS, "throttling", "cold storage")
+FAULTS = (*REFUSED_UPLOADS, "throttling", "cold storage", "Azure's cold storage")
 
 
 def check_fault(seed, fault=None):
@@ -116,7 +121,8 @@ def check_fault(seed, fault=None):
         usual = costs_of(world, lambda: world.scheduler.run(SPAN_S))
         if fault == "throttling":
             bucket.busy_until_s = float("inf")
-        elif fault == "cold storage":
+        elif fault.endswith("cold storage"):
+            bucket.is_azure = fault.startswith("Azure")
             bucket.cold |= bucket.objects.keys()
         else:
             bucket.refuses_upload = lambda path: REFUSED_UPLOADS[fault](path, bucket)
@@ -127,6 +133,7 @@ def check_fault(seed, fault=None):
             assert during[unit] <= factor * usual[unit], f"{fault}: {usual[unit]} {unit} grow to {during[unit]}"
             assert later[unit] <= 1.5 * during[unit], f"{fault}: {during[unit]} {unit} go on to {later[unit]}"
         if fault != "throttling":
+            assert _has_descriptors(Access(bucket)), f"{fault}: a restored cluster could not continue the archive"
             world._end(world.writers)
             world._start_writers()
             world.scheduler.run(40)
@@ -134,6 +141,12 @@ def check_fault(seed, fault=None):
         bucket.busy_until_s = 0.0
         world.scheduler.run(10)
         assert_is_archived(world)
+
+
+def _has_descriptors(objects):
+    with suppress(ColdObject):
+        return read_identity(objects) and read_origin(objects, 1) and read_peer_urls(objects, 1)
+    return False
 
 
 def check_wrong_date(seed):

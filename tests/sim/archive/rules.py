@@ -1,5 +1,8 @@
 """The simulation in a bucket that limits versions, throttles and makes old objects cold.
 
+Half of the seeds have Azure's rules: small objects become cold with the others and cannot be replaced then, and an
+upload may be stored although it times out.
+
 Hours and pages of listings are short here, so that writers and restores skip old changes while two stores compete.
 """
 
@@ -7,7 +10,7 @@ import random
 from unittest.mock import patch
 
 from actcd.archive.errors import ArchiveError, ColdObject
-from actcd.archive.format.catalog import parse
+from actcd.archive.format.catalog import IDENTITY, parse
 from actcd.archive.reading.archive import Archive, LastStates
 from actcd.archive.reading.copies import Copies
 from actcd.archive.reading.verify import verify
@@ -25,6 +28,9 @@ class SimulationWithRules(Simulation):
         chance = random.Random(f"{seed} rules")
         self.bucket.page_count = chance.choice((2, 5, 20))
         self.bucket.versions_max = chance.choice((None, chance.randrange(4, 30)))
+        if chance.random() < 0.5:
+            self.bucket.is_azure = True
+            self.bucket.loses_response = lambda _: chance.random() < 0.02
 
     def run(self):
         with patch.object(upkeep, "HOUR_MS", HOUR_MS), patch.object(recent, "_MARGIN_MS", MARGIN_MS):
@@ -34,11 +40,25 @@ class SimulationWithRules(Simulation):
         return (*super().events(), self.throttle, self.throttle, self.make_cold, self.make_cold, self.restart_writer)
 
     def _work(self):
-        """The operator retrieves the segment that a starting writer waits for."""
-        for writer in self.writers:
-            if "begin a new timeline" in (error := writer.status().error):
-                self.bucket.cold -= {path for path in self.bucket.cold if path in error}
+        """The operator retrieves the object that a starting writer waits for. One that is writing gets no help."""
+        for status in (each.status() for each in self.writers):
+            if "begin a new timeline" in status.error or (IDENTITY in status.error and not status.writing):
+                self._retrieve(status.error)
         super()._work()
+
+    def _retrieve(self, error):
+        named = {path for path in self.bucket.cold if path in error}
+        self.bucket.cold -= named
+        return named
+
+    def _adopt(self):
+        """The operator retrieves the descriptors that the command has to change."""
+        while True:
+            try:
+                return super()._adopt()
+            except ColdObject as error:
+                if not self._retrieve(str(error)):
+                    raise
 
     def throttle(self):
         """A restore outlasts throttling that is shorter than its timeout."""
@@ -53,9 +73,9 @@ class SimulationWithRules(Simulation):
         was_intact = bucket.harmed_s is None and self._copied_s is None
         restorable = [number for number in bucket.stores if self._try(timeline=number)]
         age_s = self.chance.choice((100, 200, 400))
-        moves_small_objects = self.chance.random() < 0.5 and not bucket.denies_overwrites
+        moves_small_objects = self.chance.random() < 0.5 or bucket.is_azure
         for path in bucket.older_than(age_s):
-            if parse(path) or (moves_small_objects and "/" in path):  # a start needs archive.json
+            if parse(path) or moves_small_objects:
                 bucket.cold.add(path)
                 bucket.harmed_s = self.now_s
         for number in restorable if was_intact else ():

@@ -261,11 +261,14 @@ class Simulation:
         self._end([each for each in self.writers if each.endpoint is not self.production])
         self.others.clear()
 
+    def _adopt(self):
+        source = SimulatedSource(self.scheduler, self.production, has_user=True)
+        return adopt(source, Access(self.bucket), self.scheduler.clocks().wall_ms, self.scheduler.run)
+
     def adopt(self):
         """Run `actcd archive adopt` for production. Return whether it has succeeded."""
-        source = SimulatedSource(self.scheduler, self.production, has_user=True)
         try:
-            number = adopt(source, Access(self.bucket), self.scheduler.clocks().wall_ms, self.scheduler.run)
+            number = self._adopt()
         except ArchiveError as error:
             self.say(f"  {error}")
             return False

@@ -7,7 +7,7 @@ import pytest
 from actcd.archive.format import joins
 from actcd.archive.reading import archive as reading
 from actcd.archive.reading import listing, restoring
-from actcd.archive.timelines import claims, lineage, pruning, recent
+from actcd.archive.timelines import claims, descriptors, lineage, pruning, recent
 from actcd.archive.writing import recognition
 from actcd.archive.writing.jobs import bases, lock, maintain, session, writer
 from actcd.archive.writing.lock_states import Rival, RivalWatch
@@ -133,6 +133,7 @@ def test_a_planted_fault_is_found(plant, first_seed):
         (claims, "_LASTING_COUNT", 10**9, partial(costs.check_fault, fault="the lock")),
         (bases, "_LARGE_RETRY_S_MAX", 0, partial(costs.check_fault, fault="bases")),
         (maintain, "replace_identity", lambda *_: None, partial(costs.check_fault, fault="cold storage")),
+        (descriptors, "_is_cold", lambda *_: False, partial(costs.check_fault, fault="Azure's cold storage")),
     ],
 )
 @pytest.mark.archive

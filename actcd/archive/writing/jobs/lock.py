@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import cache
 from typing import TYPE_CHECKING, Final, final
 
-from actcd.archive.errors import ArchiveError, ObjectExists, ObjectsError, OtherHistory
+from actcd.archive.errors import ArchiveError, ColdObject, ObjectExists, ObjectsError, OtherHistory
 from actcd.archive.format.catalog import Catalog, Timeline, changes_from
 from actcd.archive.format.joins import check_last_overlap
 from actcd.archive.timelines.identity import keep_archive
@@ -151,8 +151,9 @@ class LockActor(Job):
         world, objects, before = self.world, self.world.objects, self._state
         state = self._state = before if isinstance(before, Searching) else Searching()
         cluster_id, _ = cluster_and_revision(world.source)
-        if keep_archive(objects, cluster_id, world.clocks().wall_ms, is_first=not self._cluster_id):
-            world.logger.info("created an archive", url=objects.url, cluster_id=f"{cluster_id:x}")
+        with suppress(ColdObject):  # find_timeline decides then
+            if keep_archive(objects, cluster_id, world.clocks().wall_ms, is_first=not self._cluster_id):
+                world.logger.info("created an archive", url=objects.url, cluster_id=f"{cluster_id:x}")
         self._cluster_id = cluster_id
         lines = lines_of(objects, list_recent(objects))
         try:
