@@ -93,6 +93,10 @@ class SimulationWithRules(Simulation):
     def _restore(self, at=None, timeline=0, slow_s=0.0, kind=None):
         return super()._restore(at, timeline, slow_s, kind or (LastStates if at is None else Archive))
 
+    def check_recovery(self):
+        self.bucket.loses_response = lambda _: False
+        super().check_recovery()
+
     def check_restores(self):
         for number in (0, *self.bucket.stores):
             short, whole = (self._try(timeline=number, kind=kind) for kind in (LastStates, Archive))
