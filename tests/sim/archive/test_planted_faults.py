@@ -105,8 +105,8 @@ def a_restore_does_not_miss_users(patch):
         (pruning_trusts_bases, 11),
         (readers_list_only_once, 68),
         (a_denied_deletion_stops_the_upkeep, 1),
-        (only_keys_count_for_the_alert, 20),
-        (a_restore_does_not_miss_users, 38),
+        (only_keys_count_for_the_alert, 37),
+        (a_restore_does_not_miss_users, 81),
     ],
 )
 @pytest.mark.archive
