@@ -4,12 +4,12 @@ import pytest
 
 from actcd.archive.errors import ColdObject
 from actcd.archive.format.catalog import BASE, IDENTITY
-from actcd.archive.timelines.addresses import read_peer_urls
+from actcd.archive.timelines.addresses import keep_peer_urls, read_peer_urls
 from actcd.archive.timelines.identity import read_identity, set_owner
 from actcd.archive.timelines.origin import read_origin
 from tests.sim.archive.bucket import Access
 from tests.sim.archive.costs import assert_is_archived, quiet_world
-from tests.sim.archive.simulation import BASE_EVERY_S
+from tests.sim.archive.simulation import BASE_EVERY_S, Simulation
 from tests.sim.archive.store import Store
 
 
@@ -89,6 +89,25 @@ def test_without_copies_or_such_digests_a_writer_waits_and_changes_nothing(world
     world.scheduler.run(60)
     assert f"{IDENTITY} is in cold storage" in world.writers[0].status().error
     assert world.bucket.objects == before
+
+
+def test_an_empty_store_does_not_take_the_archive_of_another_empty_one():
+    """There are no digests that could differ."""
+    world = Simulation(0)
+    world._is_busy = world.has_script = False
+    with world.started():
+        stop(world)
+        archive_descriptors(world)
+        world.production.store.cluster_id += 1
+        world._start_writers()
+        world.scheduler.run(20)
+        assert f"{IDENTITY} is in cold storage" in world.writers[0].status().error
+
+
+def test_a_descriptor_that_can_be_read_gets_no_copy_because_none_would_be_read(world):
+    world.bucket.denies_overwrites = True
+    keep_peer_urls(Access(world.bucket), 2, ("http://moved:2380",))
+    assert not any(".copies/" in path for path in world.bucket.objects)
 
 
 def test_a_change_needs_a_retrieval_and_no_copy_undoes_it(world):
