@@ -285,3 +285,14 @@ class Twins:
             f"--- request {shown(request)}\n--- subject {shown(normalised(request, got))}\n"
             f"--- etcd 3.5.1 {shown(normalised(request, expected))}"
         )
+
+
+def recreates_all_keys(read: Callable[[rpc_pb2.RangeRequest], Outcome], revision: int) -> bool:
+    """Whether each key that exists at *revision* was deleted and put again in it. See EXCEPTIONS."""
+
+    def created(at: int) -> dict[bytes, int]:
+        answer = read(rpc_pb2.RangeRequest(key=b"\0", range_end=b"\0", revision=at))
+        return {} if isinstance(answer, Failure) else {kv.key: kv.create_revision for kv in answer.kvs}
+
+    now = created(revision)
+    return set(now.values()) == {revision} and now.keys() <= created(revision - 1).keys()

@@ -7,6 +7,7 @@ differential.EXCEPTIONS lists the allowed differences. A failure names its seed:
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from random import Random
 from typing import Final
 
@@ -15,7 +16,7 @@ import pytest
 from actcd.proto import kv_pb2, rpc_pb2
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
 from tests.e2e.conftest import MakeServer
-from tests.e2e.differential import Failure, Outcome, Twins, outcome, seeds
+from tests.e2e.differential import Failure, Outcome, Twins, outcome, recreates_all_keys, seeds
 from tests.e2e.harness import SHORT_TIMEOUTS, Server, on_threads, real_etcd, with_grpcio
 from tests.e2e.kv_requests import LEASE_IDS, ODD_LEASE_IDS, RequestMaker
 from tests.support.samples import sampled
@@ -123,18 +124,8 @@ class Conversation:
         self._compare_hash(self.make.hash_kv())
 
     def _compare_hash(self, request: rpc_pb2.HashKVRequest) -> None:
-        if not self._recreates_all_keys(request.revision or self.make.revision):
+        if not recreates_all_keys(partial(self.twins.call, "kv.Range"), request.revision or self.make.revision):
             self.twins.call("maintenance.HashKV", request)
-
-    def _recreates_all_keys(self, revision: int) -> bool:
-        """Whether each key that exists at *revision* was deleted and put again in it. See differential.EXCEPTIONS."""
-
-        def created(at: int) -> dict[bytes, int]:
-            answer = self.twins.call("kv.Range", rpc_pb2.RangeRequest(key=EVERY_KEY, range_end=EVERY_KEY, revision=at))
-            return {} if isinstance(answer, Failure) else {kv.key: kv.create_revision for kv in answer.kvs}
-
-        now = created(revision)
-        return set(now.values()) == {revision} and now.keys() <= created(revision - 1).keys()
 
 
 @contextmanager

@@ -6,6 +6,7 @@ allowed differences.
 
 from __future__ import annotations
 
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Final
 
@@ -25,7 +26,7 @@ from actcd.proto import rpc_pb2
 from actcd.services.errors import status_of
 from actcd.storage.leveldb import LevelDbBackend, open_leveldb
 from tests.e2e.client import CALL_TIMEOUT_S, Stubs, connect
-from tests.e2e.differential import Failure, Outcome, equal, normalised, outcome, seeds, shown
+from tests.e2e.differential import Failure, Outcome, equal, normalised, outcome, recreates_all_keys, seeds, shown
 from tests.e2e.harness import SHORT_TIMEOUTS, real_etcd
 from tests.e2e.kv_requests import LEASE_IDS, LONG_TTLS, TXN_OPS_MAX, RequestMaker
 
@@ -193,7 +194,10 @@ class Comparison:
         elif draw < 93:
             answer = self.call(kv.Txn, make.crowded_txn())
         elif draw < 97:
-            answer = self.call(self._reference.maintenance.HashKV, make.hash_kv())
+            request = make.hash_kv()
+            if recreates_all_keys(partial(self.call, kv.Range), request.revision or make.revision):
+                return
+            answer = self.call(self._reference.maintenance.HashKV, request)
         else:
             request = make.compaction()
             request.physical = True
