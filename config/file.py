@@ -17,7 +17,8 @@ from actcd.config.errors import BadValue, Fault
 from actcd.config.go_yaml import first_node, line_of, nodes_of, number, parse_yaml
 from actcd.config.lost_settings import lost_settings
 from actcd.config.schema import BY_NAME, DECLARED
-from actcd.config.slips import ROOT_PASSWORD_FILE, doubtful_values, lost_root_password
+from actcd.config.slips import ROOT_PASSWORD_FILE, lost_root_password
+from actcd.config.yaml_slips import doubtful_values
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -17,7 +17,6 @@ from actcd.config.config_warnings import ConfigWarning
 from actcd.config.deprecated import RETIRED, RETIRED_FILE_KEYS, RETIRED_FLAGS
 from actcd.config.durations import format_duration
 from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, BadValue, ConfigError, Fault
-from actcd.config.file import read_file, with_lines
 from actcd.config.flags import CONFIG_FILE_FLAG, VERSION_FLAG, FlagValues, read_variables, variable_of
 from actcd.config.protections import lost_protections
 from actcd.config.schema import (
@@ -144,6 +143,8 @@ def load_file(path: str, machine: SystemInfo) -> Loaded:
 
 
 def _file_loaded(path: str, machine: SystemInfo, faults: tuple[Fault, ...]) -> Loaded:
+    from actcd.config.file import read_file, with_lines  # loads YAML's library, which most tools do not need
+
     try:
         text = machine.read_text(path)
     except OSError as error:

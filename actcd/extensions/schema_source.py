@@ -14,7 +14,7 @@ from urllib.parse import quote
 import yaml
 
 from actcd.config.config_warnings import nearest
-from actcd.config.slips import misread_parts
+from actcd.config.yaml_slips import misread_parts
 from actcd.extension import read_option_file, warn_of_option
 from actcd.extensions.schema_patterns import for_engine
 from actcd.inputs.files import as_utf8

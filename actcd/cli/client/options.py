@@ -7,7 +7,6 @@ from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
-from actcd.cli.client.connection import CommandClient, Settings, password_of
 from actcd.cli.client.errors import CommandError
 from actcd.cli.client.printing import FORMATS, PrintOptions
 from actcd.cli.tools.commands import duration_option, number_option, switch, text_option, without_effect, write_out
@@ -16,6 +15,7 @@ from actcd.inputs.kinds import Input
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from actcd.cli.client.connection import CommandClient, Settings
     from actcd.cli.tools.commands import Invocation, Option
 
 DEFAULT_ENDPOINT: Final = "127.0.0.1:2379"
@@ -68,6 +68,8 @@ GLOBAL: Final[tuple[Option[Any], ...]] = (
 
 def settings_of(given: Invocation, *, discovers: bool = True) -> Settings:
     """Return the addresses and credentials in the flags.  Ask for the password if it is missing."""
+    from actcd.cli.client.connection import Settings, password_of  # commands on files need only the declarations
+
     domain = given[DISCOVERY_SRV] if discovers else ""
     user = "" if given[_TOKEN] else given[USER]
     endpoints = _discovered(given) if domain else given[ENDPOINTS].split(",")
@@ -113,6 +115,8 @@ def _discovered(given: Invocation) -> list[str]:
 
 def client_of(given: Invocation) -> CommandClient:
     """Return a client according to the flags."""
+    from actcd.cli.client.connection import CommandClient
+
     return CommandClient(settings_of(given))
 
 

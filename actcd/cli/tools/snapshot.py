@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING
 from actcd.cli.client.errors import CommandError
 from actcd.cli.client.options import COMMAND_TIMEOUT, GLOBAL, settings_of
 from actcd.cli.data.restore import restore
-from actcd.cli.data.snapshot_save import save
 from actcd.cli.image.snapshot_folder import located
 from actcd.cli.tools.commands import (
     BadArguments,
@@ -130,6 +129,8 @@ def _save_directory(given: Invocation) -> None:
 
 
 def _download(given: Invocation) -> None:
+    from actcd.cli.data.snapshot_save import save  # imports the client
+
     settings, path = settings_of(given), located(given.words[0], is_new=True)
     if len(settings.endpoints) != 1:
         raise BadArguments("snapshot must be requested to one selected node, not multiple ones: give one endpoint")

@@ -132,7 +132,14 @@ def test_a_tool_imports_no_other_tool() -> None:
     """Users wait for the imports, and `actcd cluster` alone needs 300 more modules than a restore."""
     code = "import sys; from actcd.cli.tools.programs import TOOLS; TOOLS['snapshot']; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert not {"asyncio", "actcd.cli.cluster", "actcd.cli.cert", "actcd.cli.tools.dev"} & set(loaded)
+    assert not {
+        "asyncio",
+        "yaml",
+        "actcd.client.blocking.caller",
+        "actcd.cli.cluster",
+        "actcd.cli.cert",
+        "actcd.cli.tools.dev",
+    } & set(loaded)
 
 
 @pytest.mark.parametrize("name", list(TOOLS))
