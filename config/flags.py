@@ -14,6 +14,7 @@ from actcd.config.errors import EXIT_SYNTAX, BadValue, Fault
 from actcd.config.schema import BY_NAME
 from actcd.config.slips import ROOT_PASSWORD_FILE, lost_root_password
 from actcd.config.value_types import SWITCH
+from actcd.inputs.slips import mistyped_flag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -60,7 +61,7 @@ def read_flags(arguments: Sequence[str]) -> FlagValues:
     faults: list[Fault] = []
     for given in split_arguments(arguments, lambda name: name in _SWITCHES if name in FLAG_NAMES else None):
         if isinstance(given, Word):
-            faults.append(Fault(given.text, None, f'"{given.text}" is not a valid flag'))
+            faults.append(_word_fault(given.text))
             break
         argument, name, text = given
         if not name or name.startswith("-"):
@@ -98,6 +99,13 @@ def read_variables(environ: Mapping[str, str], flags: Mapping[str, str]) -> Flag
         unknown = (name for name in environ if name.startswith("ETCD_") and name not in _NAME_BY_VARIABLE)
         faults += lost_root_password(unknown, 0.85)  # not ETCD_ROOT_PASSWORD_FILE, which Bitnami's scripts read
     return FlagValues(by_name, tuple(faults), tuple(notes))
+
+
+def _word_fault(word: str) -> Fault:
+    if flag := mistyped_flag(word):
+        word = word.partition("=")[0]  # its value may be a password
+    hint = f": it has a long dash or an invisible character; type {flag} again" if flag else ""
+    return Fault(word, None, f'"{word}" is not a valid flag{hint}')
 
 
 def _version_faults(value: str) -> Iterator[Fault]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from actcd.config.schema import DECLARED, Config
+from actcd.inputs.kinds import Input
 
 
 class Reloaded(NamedTuple):
@@ -17,12 +18,16 @@ class Reloaded(NamedTuple):
     """Settings that keep their values, although the file has others."""
 
 
-def reload(running: Config, newer: Config) -> Reloaded:
+def reload(running: Config, newer: Config, working_dir: str = "") -> Reloaded:
+    """*working_dir* is that of both. A file to read is the same whether it was found there, or is missing."""
     changed: list[str] = []
     need_restart: list[str] = []
     for setting, name, _, attribute in DECLARED:
         section, value = getattr(running, name), getattr(getattr(newer, name), attribute)
-        if value == getattr(section, attribute):
+        values = value, getattr(section, attribute)
+        if working_dir and setting.kind.input is Input.READ_PATH:
+            values = values[0].replace(f"{working_dir}/", ""), values[1].replace(f"{working_dir}/", "")
+        if values[0] == values[1]:
             continue
         if setting.reloads:
             running = running._replace(**{name: section._replace(**{attribute: value})})

@@ -32,9 +32,9 @@ def doubtful_values(root: yaml.Node | None) -> Iterator[ConfigWarning]:
             yield from (doubtful_value(key=key, line=line, reason=reason) for line, reason in misread_parts(node))
 
 
-def misread_parts(root: yaml.Node | None) -> Iterator[tuple[int, str]]:
+def misread_parts(root: yaml.Node | None, root_key: str = "") -> Iterator[tuple[int, str]]:
     """Yield the line and the reason for each part of free-form data, such as a schema, that YAML drops or changes."""
-    for key, node in _nodes(root, ""):
+    for key, node in _nodes(root, root_key):
         for name in repeated_keys(node):
             yield name.start_mark.line + 1, f"{name.value} is given twice, and only the last one counts"
         if isinstance(node, yaml.ScalarNode) and (reason := _misread_scalar(node, key.split("."))):
@@ -45,11 +45,11 @@ def _misread_scalar(node: yaml.ScalarNode, keys: list[str]) -> str:
     text, is_number = node.value, node.tag.endswith((":int", ":float"))
     if is_number and ":" in text:
         return f"YAML reads {text} as a number in base 60: put it in quotes"
-    if {"enum", "const"}.isdisjoint(keys):
-        return ""  # where a number is expected, 0700 can be meant as one
-    if is_number and re.match(r"[-+]?0[\dbox]|.*_", text):
+    is_choice = not {"enum", "const"}.isdisjoint(keys)
+    is_octal = "schema" in keys and re.match(r"[-+]?0\d", text)  # in other options, 0700 is usually meant so
+    if is_number and (is_octal or (is_choice and re.match(r"[-+]?0[\dbox]|.*_", text))):
         return f"YAML reads {text} as a number with other digits: put it in quotes, or write it as in JSON"
-    if node.tag.endswith(":bool") and text.lower() not in {"true", "false"}:
+    if is_choice and node.tag.endswith(":bool") and text.lower() not in {"true", "false"}:
         return f"YAML reads {text} as a boolean: put it in quotes, or write true or false"
     return ""
 

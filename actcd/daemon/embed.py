@@ -24,9 +24,10 @@ from actcd.actors.extensions.directory import Directory
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.load import load_file
+from actcd.config.slips import DOUBTFUL, doubtful_value
 from actcd.daemon.at_exit import AtExit
-from actcd.daemon.embedded_settings import absolute_path, actor_classes, plain_settings, with_absolute_paths
-from actcd.daemon.logging.logger import make_logger
+from actcd.daemon.embedded_settings import absolute_path, actor_classes, path_doubt, plain_settings, with_absolute_paths
+from actcd.daemon.logging.logger import make_logger, write_notes
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.rlimit import raise_limit_to
 from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE
@@ -45,6 +46,7 @@ if TYPE_CHECKING:
     import pykka
     import structlog
 
+    from actcd.config.config_warnings import ConfigWarning
     from actcd.config.schema import Config, Logging
     from actcd.core.clock import Clock
     from actcd.daemon.running_member import RunningMember
@@ -161,11 +163,14 @@ class Node(ManagedServer):
             self._temporary = TemporaryFolder()
             data_dir = self._temporary.path
         self.data_dir = absolute_path(data_dir)
+        self._data_dir_doubt = path_doubt(data_dir)
         self._working_dir = working_folder()
         self._settings = with_absolute_paths(settings or {}) | ({"extensions": list(extensions)} if extensions else {})
         self.peer_url = f"http://127.0.0.1:{self.peer_port}"
         """URL for other members: that of the node, or of a proxy in front of it."""
         self._initial_cluster = ""
+        self._doubts: list[ConfigWarning] = []
+        """Those of the configuration that was loaded last."""
         self._directory = Directory()
         self._running: RunningMember | None = None
         self._host: ThreadActorSystem | None = None
@@ -210,6 +215,9 @@ class Node(ManagedServer):
         in_vain = [note.fields for note in loaded.notes if note.text in {UNKNOWN_KEY, NOT_FOR_FILES}]
         if in_vain:
             raise ConfigError(tuple(map(_unknown, in_vain)))
+        self._doubts = [note for note in loaded.notes if note.text == DOUBTFUL and note.fields["key"] != "data-dir"]
+        if self._data_dir_doubt:
+            self._doubts.append(doubtful_value(key="data-dir", reason=self._data_dir_doubt))
         return loaded.config
 
     def settings(self) -> dict[str, object]:
@@ -242,6 +250,7 @@ class Node(ManagedServer):
         config = self.config()
         self._reserve_data_dir()
         logger = self._make_logger(config.logging)
+        write_notes(logger, self._doubts)
         self._host = host = ThreadActorSystem(logger, _leave, self.clock)
         for event in (self._stop_wanted, self._ready, self._over):
             event.clear()

@@ -39,8 +39,14 @@ def _anchored(key: str, value: object) -> object:
     return _absolute(value) if key.endswith(("-dir", "-file")) else value
 
 
-def _absolute(value: object) -> object:
-    return absolute_path(value) if value and isinstance(value, str | os.PathLike) else value
+def _absolute(value: Any) -> object:
+    """Return a doubtful path as it is, so that loading the configuration reports it."""
+    is_plain = value and isinstance(value, str | os.PathLike) and not path_doubt(value)
+    return absolute_path(value) if is_plain else value
+
+
+def path_doubt(given: str | os.PathLike[str]) -> str:
+    return read_path(os.fsdecode(given), is_written=True)[1]
 
 
 def absolute_path(given: str | os.PathLike[str]) -> Path:

@@ -175,7 +175,7 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         """Take over the settings that a running member can change. Return the keys of those that have changed."""
         known = (*self._notes, *notes_of(self._extensions))
         write_notes(self._logger, [note for note in (*loaded.notes, *notes_of(extensions)) if note not in known])
-        self._config, changed, need_restart = reload(self._config, loaded.config)
+        self._config, changed, need_restart = reload(self._config, loaded.config, self._machine.working_dir())
         if "extensions" not in changed and not are_same(extensions, self._extensions):
             changed += ("extensions",)
         self._notes, self._extensions = loaded.notes, extensions

@@ -84,7 +84,7 @@ def _parsed(path: Path) -> object:
         return json.loads(content, object_pairs_hook=noting_repeats)
     with suppress(ValueError):  # YAML accepts most JSON, but no tabs
         return json.loads(content, object_pairs_hook=noting_repeats)
-    for line, reason in misread_parts(yaml.compose(content, yaml.SafeLoader)):
+    for line, reason in misread_parts(yaml.compose(content, yaml.SafeLoader), "schema"):
         warn_of_option(f"{path}, line {line}: {reason}")
     return yaml.safe_load(content)
 

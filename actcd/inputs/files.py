@@ -23,15 +23,26 @@ DATA_BYTES_MAX: Final = 256 << 20
 UTF_16_MARKS: Final = (BOM_UTF16_LE, BOM_UTF16_BE)
 
 _PIECE_BYTES: Final = 1 << 16
+_pipes: Final[dict[tuple[int, int, int], bytes]] = {}
+"""The content of each pipe that was read, because a check and each connection read TLS files again."""
 
 
 def read_bytes(path: StrPath, bytes_max: int = TEXT_BYTES_MAX) -> bytes:
-    """Return the content of a file as it is."""
+    """Return the content of a file as it is. A pipe that was read before gives the same content again."""
+    if _pipes and (known := _pipes.get(_identity(os.stat(path)))) is not None:  # noqa: PTH116
+        return known
     with open(path, "rb") as file:  # noqa: PTH123 - errors name the path as it was typed
         status = os.fstat(file.fileno())
         if stat.S_ISREG(status.st_mode) and status.st_size > bytes_max:
             raise _too_large(path, bytes_max)
-        return read_rest(file, path, bytes_max)
+        content = read_rest(file, path, bytes_max)
+        if stat.S_ISFIFO(status.st_mode) and content:
+            _pipes[_identity(os.fstat(file.fileno()))] = content
+        return content
+
+
+def _identity(status: os.stat_result) -> tuple[int, int, int]:
+    return status.st_dev, status.st_ino, status.st_mtime_ns
 
 
 def read_rest(stream: BinaryIO, name: StrPath, bytes_max: int) -> bytes:
@@ -82,4 +93,4 @@ def is_pipe(path: StrPath) -> bool:
 
 
 def _too_large(name: StrPath, bytes_max: int) -> OSError:
-    return OSError(errno.EFBIG, f"File too large: the limit is {bytes_max >> 20} MiB", os.fspath(name))
+    return OSError(errno.EFBIG, f"File too large: the limit is {bytes_max:,} bytes", os.fspath(name))

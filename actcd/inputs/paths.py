@@ -6,12 +6,17 @@ Almost any text is a valid relative path, so a slip would create a folder with a
 from __future__ import annotations
 
 import os
+import re
 from typing import Final
 
 from actcd.inputs.slips import pasting_doubt
 
 # ruff: noqa: PTH109, PTH111, PTH112, PTH118 - Path would change texts, such as ./~ and s3://
 
+_NO_HOMES: Final = ("/", "/nonexistent")
+"""What containers and Debian give to accounts without a home folder."""
+_HOST_OR_SCHEME: Final = r":(?!\d)|@.*:|\\"
+"""The colon of a time or a port is followed by a digit. A backslash begins or continues a path of Windows."""
 _REMOTE: Final = (
     "it is read as a path of this machine, not as a URL or another host; "
     "write a path such as /mnt/etcd. Only the archive takes buckets"
@@ -21,22 +26,27 @@ _REMOTE: Final = (
 def read_path(text: str, working_dir: str = "", *, is_written: bool) -> tuple[str, str]:
     """Return the path that *text* means, and the doubt about it, which is empty if there is none.
 
-    `~` is the home folder. If *text* exists below a folder that is named `~`, it stays in use: etcd and earlier
-    versions create such folders, and a member must not start empty at another place.
+    `~` is the home folder. But etcd and earlier versions create a folder that is named `~`, and a member must not start
+    empty at another place. So what exists there stays in use, unless it is an empty folder whose content has moved.
 
     With *working_dir*, the result is absolute. A missing file to read stays as it was typed, because a message will
     name it, and the text may be a secret in place of its path.
     """
     if not text:
         return "", ""
-    literal, meant = os.path.join(working_dir, text), in_home(text)
-    if _exists(literal):
-        if meant != text:
-            return literal, f"it stays at {literal}, because that exists; move it to {meant}, or begin it with ./"
-        return literal, _doubt(text) if is_written else ""
-    if meant != text:
+    literal = os.path.join(working_dir, text)
+    if not text.startswith("~"):
+        if is_written:
+            return literal, _doubt(text)
+        return (literal, "") if _exists(literal) else (text, _doubt(text))
+    meant = in_home(text)
+    is_at_home = meant != text and _exists(meant)
+    if not is_at_home and not _has_home(text):
+        return literal if is_written else text, "its home folder is not known; write the whole path"
+    if not _exists(literal) or (is_at_home and _is_empty_folder(literal)):
         return meant, pasting_doubt(text)
-    return literal if is_written else text, _doubt(text)
+    advice = f"{meant} exists, too, and is not used" if is_at_home else f"move it to {meant}, or begin it with ./"
+    return literal, f"it stays at {literal}, because that exists; {advice}"
 
 
 def in_home(text: str) -> str:
@@ -57,10 +67,22 @@ def working_folder() -> str:
 
 
 def _doubt(text: str) -> str:
-    first, slash, _ = text.partition("/")
-    if first.startswith("~"):
-        return "its home folder is not known; write the whole path"
-    return pasting_doubt(text) or (_REMOTE if slash and first.endswith(":") else "")
+    first = text.partition("/")[0]
+    is_remote = (":" in first or "\\" in first) and re.search(_HOST_OR_SCHEME, first)
+    return pasting_doubt(text) or (_REMOTE if is_remote else "")
+
+
+def _has_home(text: str) -> bool:
+    """Whether the account has a home folder. One that is only missing now counts, so that the path stays the same."""
+    name = text.partition("/")[0]
+    return in_home(name) not in {name, *_NO_HOMES}
+
+
+def _is_empty_folder(path: str) -> bool:
+    try:
+        return not os.listdir(path)  # noqa: PTH208
+    except OSError:
+        return False
 
 
 def _exists(path: str) -> bool:

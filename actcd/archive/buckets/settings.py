@@ -12,7 +12,6 @@ from urllib.parse import urlsplit
 from actcd.archive.errors import ArchiveError, MissingPackages
 from actcd.config.durations import parse_duration_s
 from actcd.config.errors import BadValue
-from actcd.core.secret import without_secrets
 from actcd.inputs.files import read_utf8
 from actcd.inputs.paths import read_path
 
@@ -27,7 +26,7 @@ _ENDPOINTS: Final = {
     "gs": ("GOOGLE_BASE_URL",),
 }
 _IN_HEADERS: Final = ("AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_DEFAULT_REGION")
-_URL: Final = r"(?i)https?://([!-~]*@)?([\w.-]+|\[[\da-f:.]+\])(:\d*)?(/[!-~]*)?"
+_URL: Final = r"(?i)https?://([!-~]*@)?([\w.-]+|\[[\da-f:.]+\])(:(?P<port>\d{0,5}))?(/[!-~]*)?"
 _PROFILE_CACHED: Final = timedelta(minutes=6)
 """obstore asks again five minutes before this time has passed, so once a minute."""
 
@@ -73,10 +72,9 @@ def open_endpoint(environment: Mapping[str, str], scheme: str, options: Mapping[
     name = next(filter(settings.get, ("ENDPOINT", *_ENDPOINTS[scheme])), "")
     if not name:
         return ""
-    if not re.fullmatch(_URL, endpoint := settings[name]):
-        shown = without_secrets(endpoint)
-        raise ValueError(f"check that the endpoint is a URL such as https://host:9000: {name} is {shown!r}")
-    parts = urlsplit(endpoint)
+    if not (found := re.fullmatch(_URL, settings[name])) or int(found["port"] or 0) > 65535:
+        raise ValueError(f"check that the endpoint is a URL such as https://host:9000: {name} is not")
+    parts = urlsplit(settings[name])
     host = parts.hostname or ""
     try:
         is_local = ip_address(host).is_loopback

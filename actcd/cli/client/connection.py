@@ -9,9 +9,7 @@ from __future__ import annotations
 import os
 import re
 import warnings
-from functools import cache
 from getpass import GetPassWarning, getpass
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeVar
 
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_BAD_CONNECTION, CallError, CommandError
@@ -24,7 +22,7 @@ from actcd.client.errors import EtcdError, Unavailable, error_of
 from actcd.client.http2 import LIMITS
 from actcd.client.settings import USER_AGENT, checked_token
 from actcd.client.settings import Settings as ClientSettings
-from actcd.inputs.files import is_pipe, read_utf8
+from actcd.inputs.files import read_bytes
 from actcd.net.http_proxy import DIRECT, proxies_in
 
 if TYPE_CHECKING:
@@ -227,6 +225,7 @@ def client_settings(settings: Settings) -> ClientSettings:
     name, _, password = settings.user.partition(":")
     if settings.password:
         name, password = settings.user, settings.password
+    (name + password).encode()  # fails now, instead of as a fault of each endpoint
     wants_tls = (
         any((settings.cacert, settings.cert, settings.key))
         or settings.insecure_skip_tls_verify
@@ -245,9 +244,9 @@ def client_settings(settings: Settings) -> ClientSettings:
             password,
             settings.command_timeout_s,
             settings.dial_timeout_s,
-            _tls_file(settings.cacert),
-            _tls_file(settings.cert),
-            _tls_file(settings.key),
+            settings.cacert or None,
+            settings.cert or None,
+            settings.key or None,
             verify=not settings.insecure_skip_tls_verify,
             server_name=settings.server_name,
             limits=limits,
@@ -260,18 +259,12 @@ def client_settings(settings: Settings) -> ClientSettings:
         raise CommandError(str(error)) from error
 
 
-@cache
-def _tls_file(path: str) -> str | bytes | None:
-    """Return *path*, or the content if it is a pipe, because each connection reads its files again."""
-    return read_utf8(path) if is_pipe(path) else path or None
-
-
 def check_files(settings: ClientSettings) -> None:
     """Raise CommandError for unusable TLS files.  Otherwise they would be reported only after the timeout."""
     try:
         for path in (settings.ca, settings.cert, settings.key):
             if isinstance(path, str):
-                Path(path).open("rb").close()
+                read_bytes(path)
         settings.context(settings.endpoints[0])
     except OSError as error:
         reason = (error.strerror or str(error)).lower()

@@ -17,6 +17,7 @@ from actcd.config.value_types import SWITCH
 from actcd.core.secret import without_secrets
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.inputs.kinds import Input, read_input
+from actcd.inputs.slips import mistyped_flag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -119,7 +120,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         loaded = load(flags, environ, machine)
     except ConfigError as refused:
         lines = tuple(str(fault) for fault in refused.faults)
-        if word and not word.startswith("-") and word not in COMMAND_NAMES:
+        if word and not word.startswith("-") and word not in COMMAND_NAMES and not mistyped_flag(word):
             lines += (f'there is no command "{word}"',)
         if not word.startswith("-") and (near := nearest(word, {*COMMAND_NAMES, *PROXIES, CHECK_CONFIG}, 0.6)):
             lines += (f"did you mean 'actcd {near}'?",)

@@ -23,7 +23,7 @@ from actcd.config.durations import parse_duration_s
 from actcd.config.errors import BadValue
 from actcd.config.whole_numbers import INT64_MAX, parse_number
 from actcd.inputs.kinds import Input, read_input
-from actcd.inputs.slips import LONG_DASHES
+from actcd.inputs.slips import mistyped_flag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -169,7 +169,7 @@ class Invocation:
         omitted = {"--password", "--auth-jwt-token", *(f"--{option.name}" for option in without)}
         kept = [each for each in self._typed if each.partition("=")[0] not in omitted]
         kept = [each.partition(":")[0] if each.startswith("--user=") else each for each in kept]
-        if any(word.startswith(("-", *LONG_DASHES)) for word in self.words):
+        if any(word.startswith("-") or mistyped_flag(word) for word in self.words):
             return shlex.join([*kept, *flags, "--", *self.words])
         return shlex.join(sorted([*kept, *flags, *self.words], key=lambda each: each.startswith("-")))
 
@@ -279,11 +279,9 @@ def _read_inputs(command: Command, words: list[str], values: dict[str, Any]) -> 
 
 def _long_dash(word: str, options: Mapping[str, Option[Any]]) -> str:
     """Return a message if *word* is a flag whose hyphens a word processor has replaced; otherwise an empty text."""
-    flag = word.partition("=")[0]
-    name = flag.lstrip(f"-{LONG_DASHES}")
-    if name == flag or not (name in options or name == "help"):
-        return ""
-    return f"{flag} begins with a long dash: write {'-' if len(name) == 1 else '--'}{name}"
+    flag = mistyped_flag(word)
+    is_known = flag and flag.lstrip("-") in {*options, "help"}
+    return f"the flag {flag} has a long dash or an invisible character: type it again" if is_known else ""
 
 
 def _takes_default(command: Command, option: Option[Any], text: str) -> bool:

@@ -14,6 +14,7 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
+from actcd import Node
 from actcd.cli.tools.dev_program import SAME_SIGNAL_S
 from actcd.inputs.kinds import Input
 from tests.e2e.harness import LONG_TIMEOUTS, Server, actcd, running, wait_for
@@ -92,7 +93,7 @@ def test_no_message_shows_a_password(as_root):
         f"actcd put k v; actcd make-mirror $ETCDCTL_ENDPOINTS {destination} --dest-user root:$'hunter2\\xe9'",
     ):
         code, said = as_root(line, b"hunter2\xe9\n")
-        assert (bool(code), "hunter2" in said) == (True, False), (line, said)
+        assert (bool(code), "hunter2" in said or "udce9" in said) == (True, False), (line, said)
     assert "begins or ends with a space" in as_root("actcd get k --user 'root:secret '")[1]
     assert as_root("actcd user add a --interactive=false", b"\n")[1].startswith("Warning: the password on standard")
 
@@ -131,6 +132,13 @@ def test_a_member_keeps_its_data_below_a_folder_named_tilde_and_writes_new_files
         wait_for(lambda: shell("actcd archive get home/archive k", tmp_path) == (0, "k\nold\n"), 60, "a base")
     assert f"move it to {tmp_path}/home/data" in server.log_path.read_text()
     assert [each.name for each in (tmp_path / "~").iterdir()] == ["data"]
+
+
+def test_a_node_logs_its_doubtful_values(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with Node("${DATA}", settings={"wal-dir": "s3://b/wal", "log-outputs": ["log"], "log-level": "warn"}):
+        lines = map(json.loads, (tmp_path / "log").read_text().splitlines())
+    assert [line["key"] for line in lines if line.get("event") == "config-doubtful-value"] == ["wal-dir", "data-dir"]
 
 
 MOVER = """

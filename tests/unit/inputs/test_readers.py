@@ -3,6 +3,7 @@
 import gzip
 import io
 import os
+import re
 import tarfile
 from codecs import BOM_UTF8
 from dataclasses import dataclass
@@ -11,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from actcd.cli.client.program import run as run_client
+from actcd.cli.commands.arguments import parse
 from actcd.cli.commands.declarations import GRPC_PROXY, read_start
 from actcd.cli.tools.commands import BadArguments, read
 from actcd.cli.tools.programs import TOOLS, program
@@ -18,6 +20,7 @@ from actcd.cli.tools.programs import run as run_tool
 from actcd.config import protections
 from actcd.config.extensions import ExtensionEntry
 from actcd.config.grpc_proxy import ProxyFlags
+from actcd.config.reload import reload
 from actcd.config.schema import BY_NAME
 from actcd.config.slips import DOUBTFUL
 from actcd.daemon.bootstrap.root_password import read_root_password
@@ -51,10 +54,49 @@ def test_only_the_path_itself_keeps_a_folder_named_tilde_in_use(tmp_path):
     assert paths.read_path("~/data", is_written=True)[0] == "~/data"
 
 
+def test_a_folder_named_tilde_gives_way_once_its_content_has_moved(tmp_path):
+    at_home = tmp_path / "home/data"
+    Path("~/data/member").mkdir(parents=True)
+    at_home.mkdir(parents=True)
+    assert paths.read_path("~/data", is_written=True)[1].endswith(f"{at_home} exists, too, and is not used")
+    Path("~/data/member").rename(at_home / "member")
+    assert paths.read_path("~/data", is_written=True) == (str(at_home), "")
+
+
+@pytest.mark.parametrize("home", ["", "/", "/nonexistent"])
+def test_an_account_without_a_home_keeps_the_folder_named_tilde(home, monkeypatch):
+    monkeypatch.setenv("HOME", home)
+    path, doubt = paths.read_path("~/no such data", is_written=True)
+    assert (path, "home folder is not known" in doubt) == ("~/no such data", True)
+
+
+def test_a_file_that_goes_missing_is_no_changed_setting(tmp_path):
+    text = "initial-root-password-file: password\nauth-token: jwt,sign-method=HS256,priv-key=password"
+    Path("password").touch()
+    running = loaded(text).config
+    Path("password").unlink()
+    assert reload(running, loaded(text).config, str(tmp_path)).need_restart == ()
+    assert len(reload(running, loaded(text.replace("password\n", "other\n")).config, str(tmp_path)).need_restart) == 1
+
+
+def test_a_pipe_can_be_read_again_and_another_pipe_has_its_own_content():
+    for content in (b"one", b"two"):
+        reading, writing = os.pipe()
+        with open(reading):  # noqa: PTH123
+            os.write(writing, content)
+            os.close(writing)
+            assert [files.read_bytes(f"/dev/fd/{reading}") for _ in range(2)] == [content, content]
+
+
+def test_a_member_names_a_flag_with_a_long_dash_without_its_value():
+    lines = parse(["\u2013user=root:hunter2", "get", "k"], {}).lines
+    assert ("type --user again" in lines[0], "hunter2" in "".join(lines)) == (True, False)
+
+
 def test_a_folder_named_tilde_that_cannot_be_searched_stays_in_use(tmp_path, monkeypatch):
     def lstat(path):
         if path not in searchable:
-            raise PermissionError
+            raise FileNotFoundError if "/home/" in path else PermissionError
 
     monkeypatch.setattr(os, "lstat", lstat)
     searchable = {"~"}
@@ -88,7 +130,7 @@ def test_a_file_may_reach_its_limit():
     assert len(files.read_rest(io.BytesIO(b"x" * (1 << 20)), "pipe", 1 << 20)) == 1 << 20
     Path("file").write_bytes(b"x" * ((1 << 20) + 1))
     for path in ("file", "/dev/zero"):
-        with pytest.raises(OSError, match=f"the limit is 1 MiB: '{path}'"):
+        with pytest.raises(OSError, match=f"the limit is 1,048,576 bytes: '{path}'"):
             files.read_bytes(path, 1 << 20)
 
 
@@ -162,8 +204,8 @@ def test_an_empty_list_of_keys_for_encryption_is_doubtful():
 
 def test_a_proxy_starts_with_warnings_for_its_slips(capsys):
     read_start(GRPC_PROXY, ProxyFlags, ["start", "--trusted-ca-file=", "\u2013debug", "--namespace=/a/*"])
-    slips = [line.split()[1] for line in capsys.readouterr().err.splitlines()]
-    assert slips == ["\u2013debug", "--namespace:", "--trusted-ca-file:"]
+    slips = re.findall(r"(?m)^Warning: .*?(--[\w-]+)", capsys.readouterr().err)
+    assert slips == ["--debug", "--namespace", "--trusted-ca-file"]
 
 
 @pytest.mark.parametrize(
@@ -175,7 +217,8 @@ def test_a_proxy_starts_with_warnings_for_its_slips(capsys):
         ("const: {mode: 0x1F}", "other digits"),
         ("enum: [1_000]", "other digits"),
         ("enum: ['12:30', '0700', 0, 0.5, -0.5, 10, 08:00am]", ""),
-        ("maximum: 0777", ""),
+        ("maximum: 0777", "other digits"),
+        ("maximum: 1_000", ""),
         ('{\n\t"enum": [1]\n}', ""),
     ],
 )
@@ -211,16 +254,17 @@ def test_the_prefixes_and_paths_of_any_extension_are_read_alike(tmp_path):
 def test_a_flag_with_a_long_dash_is_refused_by_every_command():
     for command, _ in list(walk(program(), "actcd"))[1:]:
         for name in (each.name for each in command.all_options if not command.commands):
-            with pytest.raises(BadArguments, match=f"long dash: write --{name}, or put -- before it"):
+            with pytest.raises(BadArguments, match=f"flag --{name} has a long dash .* or put -- before it"):
                 read(command, [f"\u2013{name}=1"])
 
 
 @pytest.mark.parametrize("dash", [*LONG_DASHES, "\u2014\u2014", "\u2013-"])
 def test_only_a_word_that_is_a_flag_is_refused_for_its_dash(dash):
     (delete,) = (each for each in program().commands if each.name == "del")
-    with pytest.raises(BadArguments, match="long dash"):
-        read(delete, ["/a/", f"{dash}prefix"])
-    for words in (["/a/", "--", f"{dash}prefix"], ["/a/", f"{dash}prefixes"], ["/a/", "prefix"], ["/a/", dash]):
+    for word in (f"{dash}prefix", f"{dash}from{dash[0]}key", f"\u00a0{dash}prefix\r", "\u200b--prefix"):
+        with pytest.raises(BadArguments, match="long dash"):
+            read(delete, ["/a/", word])
+    for words in (["/a/", "--", f"{dash}prefix"], ["/a/", f"{dash}prefixes"], ["/a/", " prefix"], ["/a/", dash]):
         assert read(delete, words)[1].word(1) == words[-1]
 
 

@@ -162,6 +162,7 @@ def test_a_profile_gives_credentials_and_the_region(server, monkeypatch, tmp_pat
         ("ENDPOINT", "127.0.0.1:{port}", "check that the endpoint is a URL"),
         ("ENDPOINT", "http://[127.0.0.1:{port}", "check that the endpoint is a URL"),
         ("ENDPOINT", "http://127.0.0.1:{port}\r", "AWS_ENDPOINT is"),
+        ("ENDPOINT", "http://127.0.0.1:65536", "AWS_ENDPOINT is not$"),
         ("ACCESS_KEY_ID", "key\n", "no line break"),
         ("VIRTUAL_HOSTED_STYLE_REQUEST", "maybe", '"maybe" as boolean'),
     ],
