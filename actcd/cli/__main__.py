@@ -34,8 +34,6 @@ def main() -> NoReturn:
         os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # the command reports gRPC's errors itself
         from actcd.cli.client.program import main as run_client  # after GRPC_VERBOSITY is set
 
-        gc.freeze()  # otherwise Python searches all modules for garbage when it exits
-        gc.enable()
         run_client()
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper) and stream.encoding.lower() != "utf-8":

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
+from contextlib import suppress
 from importlib import import_module
 from typing import TYPE_CHECKING, Final, NoReturn
 
@@ -39,7 +41,11 @@ def load(name: str) -> Command:
 
 
 def main() -> NoReturn:
-    """Run the command line, and exit."""
+    """Run the command line, and exit. The garbage collector stays off until the command is imported."""
+    with suppress(BadArguments):  # run() reports it
+        split_command(sys.argv[1:])
+    gc.freeze()  # otherwise Python searches all modules for garbage when it exits
+    gc.enable()
     sys.exit(end_output(run(sys.argv[1:], os.environ)))
 
 

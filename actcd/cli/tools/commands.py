@@ -7,8 +7,6 @@ among the words and the names of commands, and ``--`` before words that begin wi
 
 from __future__ import annotations
 
-import shlex
-import textwrap
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import groupby
@@ -166,6 +164,8 @@ class Invocation:
 
     def command_line(self, *flags: str, without: Sequence[Option[Any]] = ()) -> str:
         """Return this command for a shell, with further *flags*. Passwords are left out."""
+        import shlex  # only needed for advice
+
         omitted = {"--password", "--auth-jwt-token", *(f"--{option.name}" for option in without)}
         kept = [each for each in self._typed if each.partition("=")[0] not in omitted]
         kept = [each.partition(":")[0] if each.startswith("--user=") else each for each in kept]
@@ -325,7 +325,7 @@ def _help_lines(command: Command, path: str) -> Iterator[str]:
     yield f"Usage: {path}{tail}{' [-- PROGRAM ...]' if command.runs_program else ''}"
     for paragraph in command.meaning.split("\n\n"):
         yield ""
-        yield from textwrap.wrap(paragraph, HELP_WIDTH, break_on_hyphens=False)
+        yield from _wrapped(paragraph)
     if command.commands:
         yield "\nCommands:"
         for each in command.commands:
@@ -365,9 +365,14 @@ def _default(option: Option[Any]) -> str:
 
 def _entry(name: str, meaning: str) -> Iterator[str]:
     yield f"  {name}"
-    indent = "      "
-    yield from textwrap.wrap(
-        meaning,
+    yield from _wrapped(meaning, "      ")
+
+
+def _wrapped(text: str, indent: str = "") -> list[str]:
+    from textwrap import wrap  # only needed for help
+
+    return wrap(
+        text,
         HELP_WIDTH,
         initial_indent=indent,
         subsequent_indent=indent,

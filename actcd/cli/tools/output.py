@@ -5,7 +5,6 @@ Results go to standard output.  Progress goes to standard error, and only if tha
 
 from __future__ import annotations
 
-import shutil
 import sys
 import time
 from typing import TYPE_CHECKING, Protocol, Self
@@ -70,8 +69,10 @@ class Progress:
             self._show(progress_line(what, count, total, now_s - self._began_s))
 
     def _show(self, line: str) -> None:
+        from shutil import get_terminal_size  # loads three libraries for compression
+
         self._is_shown = bool(line)
-        width = shutil.get_terminal_size().columns - 1  # a wrapped line could not be replaced
+        width = get_terminal_size().columns - 1  # a wrapped line could not be replaced
         self._terminal.write(f"\r\x1b[K{line[:width]}")
         self._terminal.flush()
 
