@@ -14,9 +14,10 @@ from contextlib import contextmanager, suppress
 
 import pytest
 
-from actcd import Node
 from actcd.cli.tools.dev_program import SAME_SIGNAL_S
 from actcd.inputs.kinds import Input
+from actcd.testing import Node
+from tests.e2e.extensions.helpers import logged
 from tests.e2e.harness import LONG_TIMEOUTS, Server, actcd, running, wait_for
 from tests.support.linux import needs_linux
 from tests.support.pki import Authority
@@ -136,9 +137,9 @@ def test_a_member_keeps_its_data_below_a_folder_named_tilde_and_writes_new_files
 
 def test_a_node_logs_its_doubtful_values(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    with Node("${DATA}", settings={"wal-dir": "s3://b/wal", "log-outputs": ["log"], "log-level": "warn"}):
-        lines = map(json.loads, (tmp_path / "log").read_text().splitlines())
-    assert [line["key"] for line in lines if line.get("event") == "config-doubtful-value"] == ["wal-dir", "data-dir"]
+    with Node("${DATA}", settings={"wal-dir": "s3://b/wal"}) as node:
+        lines = logged(node, "config-doubtful-value")
+    assert re.findall(r"key=([\w-]+)", "\n".join(lines)) == ["wal-dir", "data-dir"]
 
 
 MOVER = """
