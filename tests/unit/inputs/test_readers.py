@@ -32,6 +32,7 @@ from actcd.extensions.schemas import SchemaActor
 from actcd.inputs import files, paths
 from actcd.inputs.passwords import PASSWORD_BYTES_MAX, BadPassword, read_password
 from actcd.inputs.slips import LONG_DASHES
+from actcd.testing.seed import read_data
 from tests.unit.cli.command_tree import walk
 from tests.unit.inputs.listed import loaded, nested
 
@@ -122,6 +123,24 @@ def test_a_node_resolves_its_paths_where_it_was_created(tmp_path, monkeypatch):
         node.close()
     assert (config.member.data_dir, config.member.wal_dir) == (f"{tmp_path}/home/data", f"{tmp_path}/home/wal")
     assert find_extensions(config.own.extensions)[0].options.folder == f"{tmp_path}/backups"
+
+
+def test_a_path_stays_relative_if_the_working_directory_was_removed():
+    Path("gone").mkdir()
+    os.chdir("gone")
+    Path("../gone").rmdir()
+    assert loaded("data-dir: data").config.member.data_dir == "data"
+
+
+def test_an_impossible_user_name_has_no_home():
+    assert "home folder is not known" in paths.read_path("~a\0b/x", is_written=True)[1]
+
+
+def test_binary_content_that_begins_like_utf_16_is_unchanged_and_is_no_seed_file():
+    Path("file").write_bytes(content := b"\xff\xfe\x00")
+    assert files.read_utf8("file") == content
+    with pytest.raises(ValueError, match="file is not text in UTF-8 or UTF-16"):
+        read_data("file")
 
 
 def test_a_file_may_reach_its_limit():
