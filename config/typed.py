@@ -20,7 +20,8 @@ def read_setting(kind: ValueType[Any], value: Any, working_dir: str) -> tuple[An
 
     def read(part: Any) -> Any:
         meant, doubt = read_input(kind.input, part, working_dir)
-        doubts.extend(filter(None, [doubt]))
+        if doubt:
+            doubts.append(doubt)
         return meant
 
     def read_key(found: re.Match[str]) -> str:
@@ -30,5 +31,7 @@ def read_setting(kind: ValueType[Any], value: Any, working_dir: str) -> tuple[An
     if kind is LOG_OUTPUTS:
         return tuple(sorted({each if each in NOT_FILES else read(each) for each in value})), doubts
     if kind is TOKEN_OPTIONS:
-        return re.sub(r"(?<=-key=)[^,=]+(?=,|$)", read_key, value) if "," in value else value, doubts
-    return value if value == PASSWORD_IN_VARIABLE else read(value), doubts
+        return re.sub(r"(?<=-key=)[^,=]+(?=,|$)", read_key, value), doubts
+    if value == PASSWORD_IN_VARIABLE:
+        return value, []
+    return read(value), doubts

@@ -40,7 +40,7 @@ def _anchored(key: str, value: object) -> object:
 
 
 def _absolute(value: Any) -> object:
-    """Return a doubtful path as it is, so that loading the configuration reports it."""
+    """Return the absolute path. A doubtful path stays unchanged, because the loader must see it to warn."""
     is_plain = value and isinstance(value, str | os.PathLike) and not path_doubt(value)
     return absolute_path(value) if is_plain else value
 

@@ -94,14 +94,21 @@ def _read(name: str, declared: Input | None, given: object, value: object) -> ob
     """
     if isinstance(value, list | tuple) and isinstance(given, list):
         return type(value)(map(partial(_read, name, declared), given, value))
-    is_prefix = isinstance(value, str) and name in {"prefix", "prefixes"}
-    kind = declared or (Input.WRITTEN_PATH if isinstance(value, Path) else Input.PREFIX if is_prefix else None)
+    kind = declared or _implied_kind(name, value)
     if kind is None or not isinstance(given, str | int | float):
         return value
     meant, doubt = read_input(kind, given, options_working_dir() if declared else "")
     if doubt:
         warn_of_option(f"the option {name.replace('_', '-')}: {doubt}")
-    return Path(meant) if isinstance(value, Path) else meant if isinstance(value, str) else value
+    if isinstance(value, Path):
+        return Path(meant)
+    return meant if isinstance(value, str) else value
+
+
+def _implied_kind(name: str, value: object) -> Input | None:
+    if isinstance(value, Path):
+        return Input.WRITTEN_PATH
+    return Input.PREFIX if isinstance(value, str) and name in {"prefix", "prefixes"} else None
 
 
 def _fitted(kind: Any, value: object) -> object:

@@ -225,7 +225,7 @@ def client_settings(settings: Settings) -> ClientSettings:
     name, _, password = settings.user.partition(":")
     if settings.password:
         name, password = settings.user, settings.password
-    (name + password).encode()  # fails now, instead of as a fault of each endpoint
+    (name + password).encode()  # a text that is not UTF-8 fails here, not as a fault of each endpoint
     wants_tls = (
         any((settings.cacert, settings.cert, settings.key))
         or settings.insecure_skip_tls_verify

@@ -115,10 +115,8 @@ def read_start(proxy: Command, flags: type[Flags], arguments: Sequence[str]) -> 
     values = flags(*(given[option] for option in start.options))
     for refusal in values.refusals():
         raise BadArguments(refusal)
-    empty = [
-        option for option in start.options if option in given and option.name in _PROTECTIONS and not given[option]
-    ]
-    put_warnings(
-        *given.doubts, *(f"--{option.name}: it has no value, so {_PROTECTIONS[option.name]}" for option in empty)
-    )
+    put_warnings(*given.doubts)
+    for option in start.options:
+        if option.name in _PROTECTIONS and option in given and not given[option]:
+            put_warnings(f"--{option.name}: it has no value, so {_PROTECTIONS[option.name]}")
     return values

@@ -95,7 +95,7 @@ class KeyRecords:
             period.add(new_row, record)
 
     def age(self) -> None:
-        """Drop what is no longer used. Call it about once a second."""
+        """Drop the unused records. Call it about once a second."""
         self._ages_count += 1
         self._idle_count += 1
         if self._idle_count == PERIOD_AGES:
