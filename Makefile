@@ -252,6 +252,12 @@ TARGETS ?= fast test-e2e
 coverage: $(VENV)/dev.stamp ## the handlers, functions and statements that no test, server or command of CI executes
 	MAKE='$(MAKE)' $(BIN)/python -m tools.coverage $(TARGETS)
 
+# make mutants FILES='wal/holes.py wal/replay.py' TESTS=tests/unit/wal. ONLY='was_synced read' selects functions.
+mutants: $(VENV)/dev.stamp ## put small mistakes into FILES, one at a time, and print those that TESTS miss
+	$(INSTALL) --constraint constraints.txt --group mutants
+	rm -rf build/mutants && mkdir -p build/mutants && cp -RL actcd tests tools pyproject.toml build/mutants
+	cd build/mutants && FILES='$(FILES)' TESTS='$(or $(TESTS),tests/unit)' ONLY='$(ONLY)' $(abspath $(BIN))/python -m tools.mutants
+
 # make bench ROWS='put|txn' measures some rows, ROWS=. all rows (an hour). PROGRAMS=actcd,threads,etcd adds a column
 # for `dispatcher: threads`.
 ROWS ?=
@@ -292,7 +298,7 @@ proto: $(VENV)/dev.stamp ## the modules that are generated from .proto files
 # UPGRADE=1 also updates all versions.
 UPGRADE ?=
 lock: $(VENV)/dev.stamp ## update constraints.txt for new dependencies
-	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --extra dev --group console --group docs --group wheels --no-annotate --no-header \
+	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --extra dev --group console --group docs --group mutants --group wheels --no-annotate --no-header \
 		$(if $(UPGRADE),--upgrade) --output-file constraints.txt pyproject.toml
 
 # Takes two minutes for each release, once. Other checkouts can use the programs with ACTCD_REFERENCE=/path/to/reference.

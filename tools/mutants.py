@@ -1,0 +1,55 @@
+"""`make mutants`: runs mutmut on the copy of the source in the working directory, and prints the survivors."""
+
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, Final
+
+import libcst as cst
+from libcst import matchers as m
+from mutmut.__main__ import cli
+from mutmut.configuration import config
+from mutmut.mutation.data import SourceFileMutationData
+from mutmut.mutation.diff_apply import get_diff_for_mutant
+from mutmut.mutation.mutators import mutation_operators
+from mutmut.stats import status_by_exit_code
+
+PATHS: Final = [Path("actcd", name.removeprefix("actcd/")) for name in os.environ["FILES"].split()]
+OPPOSITES: Final = {"any": "all", "all": "any", "min": "max", "max": "min"}
+STEP: Final = m.Expr(m.Call() | m.Yield()) | m.Raise() | m.Del() | m.AugAssign() | m.Assign([m.AssignTarget(~m.Name())])
+PROPERTY: Final = r"@(\w*property)\n    def (\w+)", r"\2 = \1(lambda self: self.get_\2())\n    def get_\2"
+CAUGHT: Final = {"killed", "timeout"}
+
+
+def mistakes(node: Any) -> Iterator[Any]:
+    """Yield the mutants that mutmut lacks: opposites, half a condition, one iteration, and missing or swapped steps."""
+    if m.matches(node, m.Name()) and node.value in OPPOSITES:
+        yield cst.Name(OPPOSITES[node.value])
+    if m.matches(node, m.BooleanOperation()):
+        yield from (cst.parse_expression(f"({cst.Module([]).code_for_node(half)})") for half in (node.left, node.right))
+    if m.matches(node, m.While() | m.For()):
+        yield node.with_deep_changes(node.body, body=[*node.body.body, cst.parse_statement("break")])
+    if m.matches(node, STEP):
+        yield cst.Pass()
+    lines = node.body if m.matches(node, m.IndentedBlock()) else []
+    for at in range(len(lines) - 1):
+        if all(m.matches(line, m.SimpleStatementLine([m.Expr(m.Call())])) for line in lines[at : at + 2]):
+            yield node.with_changes(body=[*lines[:at], lines[at + 1], lines[at], *lines[at + 2 :]])
+
+
+mutation_operators.append((cst.CSTNode, "mistakes", mistakes))  # outside main, because mutmut's workers need these, too
+config().only_mutate = [str(path) for path in PATHS]
+config().pytest_add_cli_args_test_selection = os.environ["TESTS"].split()
+
+if __name__ == "__main__":
+    for path in PATHS:  # mutmut skips decorated functions
+        path.write_text(re.sub(*PROPERTY, path.read_text().replace("@override", "")))
+    cli(["run", *(f"*{name}__mutmut_*" for name in os.environ["ONLY"].split() or [""])], standalone_mode=False)
+    for path in PATHS:
+        (data := SourceFileMutationData(path=path)).load()
+        results = {name: status_by_exit_code[code] for name, code in data.exit_code_by_key.items() if code is not None}
+        missed = [name for name, result in results.items() if result not in CAUGHT]
+        for name in missed:
+            print(f"\n{name}: {results[name]}", *get_diff_for_mutant(name, path=path).splitlines()[3:], sep="\n")
+        print(f"\n{path}: {len(missed)} of {len(results)} mutants survive")
