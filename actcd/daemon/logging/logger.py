@@ -287,8 +287,8 @@ class _Shape:
             line["event"] = EVENTS.get(line["msg"], LIBRARY)
         failure = event.pop("exc_info", None)
         event.pop("stack_info", None)
-        for key, value in event.items():
-            line[f"{key}_" if key in line else key] = _plain(key, value)
+        for name, value in _fields(event).items():
+            line[f"{name}_" if name in line else name] = value
         if failure:
             error = sys.exc_info()[1] if failure is True else failure[1] if isinstance(failure, tuple) else failure
             if isinstance(error, BaseException):
@@ -341,6 +341,15 @@ def _place(path: str, line: int) -> str:
     return f"{'/'.join(Path(path).parts[-2:])}:{line}"
 
 
+def _fields(given: Mapping[Any, Any]) -> dict[str, Any]:
+    """Return *given* in a form suitable for JSON. A name that repeats after its redaction gets its position."""
+    fields: dict[str, Any] = {}
+    for position, (key, value) in enumerate(given.items()):
+        name = _text(_as_text(key))
+        fields[f"{name}_{position}" if name in fields else name] = _plain(name, value)
+    return fields
+
+
 def _plain(key: str, value: Any) -> Any:
     """Return *value* in a form suitable for JSON, with secret fields redacted by name."""
     if key.lower().endswith(_SECRET_NAMES) and value is not None:
@@ -352,19 +361,21 @@ def _plain(key: str, value: Any) -> Any:
             return _stack(value) if key == "stacktrace" else _text(value)
         case float():
             return value if math.isfinite(value) else str(value)
-        case bytes():
-            return shortened(value.decode("utf-8", "backslashreplace"), FIELD_LENGTH_MAX)
         case BaseException():
             return _describe(value)
         case Mapping():
-            return {str(name): _plain(str(name), each) for name, each in value.items()}
+            return _fields(value)
         case list() | tuple():
             more = [f"({len(value) - ITEMS_MAX} more)"] if len(value) > ITEMS_MAX else []
             return [_plain(key, each) for each in value[:ITEMS_MAX]] + more
         case AbstractSet():
             return _plain(key, sorted(map(str, value)))
         case _:
-            return _text(str(value))
+            return _text(_as_text(value))
+
+
+def _as_text(value: object) -> str:
+    return value.decode("utf-8", "backslashreplace") if isinstance(value, bytes) else str(value)
 
 
 def _text(text: str) -> str:

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 MOMENT = datetime(2026, 3, 4, 5, 6, 7, 89, tzinfo=UTC)
+URL = "https://app:hunter2@db.example/"
 
 
 class Terminal(io.BytesIO):
@@ -139,6 +140,7 @@ def test_bound_fields_are_in_every_line() -> None:
         ("prev_value", "abc", "<redacted>"),
         ("request", {"user": "root", "password": "hunter2"}, {"user": "root", "password": "<redacted>"}),
         ("kvs", [{"key": "a", "value": "b"}], [{"key": "a", "value": "<redacted>"}]),
+        ("headers", {b"Authorization": b"a.1"}, {"Authorization": "<redacted>"}),
         ("tokens", ["a"], "<redacted>"),
         ("token", None, None),
         ("value_size_bytes", 7, 7),
@@ -149,6 +151,40 @@ def test_secrets_are_redacted(key: str, value: object, shown: object) -> None:
     stream = io.BytesIO()
     logger_on(stream).info("x", **{key: value})
     assert lines_of(stream)[0][key] == shown
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        pytest.param({"event": URL}, id="message"),
+        pytest.param({"field": URL}, id="text"),
+        pytest.param({"field": URL + "x" * 100_000}, id="long text"),
+        pytest.param({"field": URL.encode()}, id="bytes"),
+        pytest.param({"field": b"\xff" * 100_000 + URL.encode()}, id="long bytes"),
+        pytest.param({"field": bytearray(URL.encode())}, id="other object"),
+        pytest.param({"field": ["a", (URL.encode(),)]}, id="item"),
+        pytest.param({"field": {URL}}, id="set"),
+        pytest.param({"field": {"a": URL}}, id="value of a mapping"),
+        pytest.param({"field": {URL: 1}}, id="key of a mapping"),
+        pytest.param({"field": [{"a": {URL.encode(): 1}}]}, id="nested key in bytes"),
+        pytest.param({URL: 1}, id="name of a field"),
+        pytest.param({"field": OSError(URL)}, id="exception"),
+        pytest.param({"exc_info": OSError(URL)}, id="exception with its stack"),
+        pytest.param({"stacktrace": URL}, id="stack as text"),
+    ],
+)
+@pytest.mark.parametrize("log_format", ["json", "console"])
+def test_a_password_in_a_url_is_redacted_wherever_it_stands(call, log_format):
+    stream = io.BytesIO()
+    logger_on(stream, log_format=log_format).error(**{"event": "x", **call})
+    assert b"https://<redacted>@db.example" in stream.getvalue()
+    assert b"hunter2" not in stream.getvalue()
+
+
+def test_keys_that_differ_only_in_their_secrets_keep_their_values():
+    stream = io.BytesIO()
+    logger_on(stream).info("x", counts={f"https://app:{number}@db.example": number for number in range(3)})
+    assert list(lines_of(stream)[0]["counts"].values()) == [0, 1, 2]
 
 
 @pytest.mark.parametrize(
