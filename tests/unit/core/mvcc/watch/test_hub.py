@@ -3,63 +3,18 @@
 from __future__ import annotations
 
 from random import Random
-from typing import TYPE_CHECKING
 
 import pytest
 
 from actcd.core.mvcc.watch.budget import HELD_PER_WATCHER_MAX
-from actcd.core.mvcc.watch.hub import DUPLICATE_ID, RANGE_IS_EMPTY, WatchHub
+from actcd.core.mvcc.watch.hub import DUPLICATE_ID, RANGE_IS_EMPTY
 from actcd.core.mvcc.watch.replay import MESSAGE_BYTES_MAX
-from actcd.core.mvcc.watch.streams import FILTER_NO_DELETE, FILTER_NO_PUT, StreamId, WatchCreate
-from actcd.proto import kv_pb2, rpc_pb2
-from tests.support.fake_watch_history import FakeHistory, FakeStore, packed, response_of
+from actcd.core.mvcc.watch.streams import FILTER_NO_DELETE, FILTER_NO_PUT, WatchCreate
+from actcd.proto import kv_pb2
+from tests.support.fake_watch_history import packed
+from tests.unit.core.mvcc.watch.watching import ONE, TWO, Watching, keys, read
 
-if TYPE_CHECKING:
-    from actcd.core.mvcc.watch.hub import Frame
-
-ONE, TWO = StreamId(1), StreamId(2)
 PUT, DELETE = kv_pb2.Event.PUT, kv_pb2.Event.DELETE
-
-
-class Watching:
-    """A store, a WatchHub and two open streams."""
-
-    def __init__(self, fragment_size_bytes: int = 1 << 21) -> None:
-        self.store = FakeStore()
-        self.hub = WatchHub(header=self._header, fragment_size_bytes=fragment_size_bytes, revision=1)
-        for stream in (ONE, TWO):
-            self.hub.open_stream(stream, now_s=0, progress_interval_s=10)
-
-    @staticmethod
-    def _header(revision: int) -> bytes:
-        return bytes(rpc_pb2.WatchResponse(header={"member_id": 4, "revision": revision}).SerializeToString())
-
-    def history(self) -> FakeHistory:
-        return self.store.history()
-
-    def create(self, request: WatchCreate, stream: StreamId = ONE) -> rpc_pb2.WatchResponse:
-        [response] = read(self.hub.create(stream, request, self.history()))
-        return response
-
-    def put(self, key: bytes, value: bytes = b"v") -> list[rpc_pb2.WatchResponse]:
-        return self.change((key, value))
-
-    def change(self, *changes: tuple[bytes, bytes | None]) -> list[rpc_pb2.WatchResponse]:
-        return read(self.hub.notify([self.store.change(*changes)]))
-
-    def catch_up(self) -> list[rpc_pb2.WatchResponse]:
-        return read(self.hub.catch_up(self.history(), watchers_max=512))
-
-    def progress(self, stream: StreamId = ONE) -> list[rpc_pb2.WatchResponse]:
-        return read(self.hub.request_progress(stream, self.history()))
-
-
-def read(frames: list[Frame]) -> list[rpc_pb2.WatchResponse]:
-    return [response_of(frame) for frame in frames]
-
-
-def keys(response: rpc_pb2.WatchResponse) -> list[bytes]:
-    return [event.kv.key for event in response.events]
 
 
 def test_created_has_id_and_current_revision() -> None:
@@ -499,87 +454,6 @@ def test_a_closed_stream_is_sent_nothing() -> None:
     assert (watching.hub.synced_count, watching.hub.unsynced_count, watching.hub.stream_count) == (0, 0, 1)
 
 
-def test_progress_of_a_new_watcher_is_reported_immediately() -> None:
-    """Kubernetes reads from its cache only after this response, so watchers without events must send it, too."""
-    watching = Watching()
-    watching.put(b"other")
-    watching.create(WatchCreate(b"k"))
-    [response] = watching.progress()
-    assert (response.watch_id, response.header.revision, len(response.events)) == (-1, 2, 0)
-    assert not response.created
-    assert not response.canceled
-
-
-def test_progress_is_silent_unless_every_watcher_is_synced() -> None:
-    """A response would claim that all events up to its revision were sent."""
-    watching = Watching()
-    watching.put(b"k")
-    watching.create(WatchCreate(b"other"))
-    watching.create(WatchCreate(b"k", start_revision=1))
-    assert watching.progress() == []
-    watching.catch_up()
-    assert [response.watch_id for response in watching.progress()] == [-1]
-
-
-def test_progress_is_silent_without_watchers_or_before_a_future_start() -> None:
-    watching = Watching()
-    assert watching.progress() == []
-    watching.create(WatchCreate(b"k", start_revision=9))
-    assert watching.progress() == []
-
-
-def test_progress_of_a_blocked_stream_is_silent() -> None:
-    """The missed events must be sent first."""
-    watching = Watching()
-    watching.create(WatchCreate(b"k"))
-    watching.hub.blocked(ONE)
-    watching.put(b"k")
-    assert watching.progress() == []
-
-
-def test_progress_waits_for_notifications_in_flight() -> None:
-    """The store may have applied entries that the hub has not received yet.
-
-    An earlier response would overtake their events.
-    """
-    watching = Watching()
-    watching.create(WatchCreate(b"k"))
-    revised = watching.store.change((b"k", b"v"))
-    assert watching.progress() == []
-    event, progress = read(watching.hub.notify([revised]))
-    assert keys(event) == [b"k"]
-    assert (progress.watch_id, progress.header.revision) == (-1, 2)
-    assert len(watching.put(b"k")) == 1
-
-
-def test_a_stream_closed_while_its_progress_waits() -> None:
-    watching = Watching()
-    watching.create(WatchCreate(b"k"))
-    revised = watching.store.change((b"k", b"v"))
-    watching.progress()
-    watching.hub.close_stream(ONE)
-    assert watching.hub.notify([revised]) == []
-
-
-def test_progress_notify_is_never_older_than_the_created_response() -> None:
-    """A watcher that was created ahead of the notifications reports no progress before they reach it."""
-    watching = Watching()
-    revised = watching.store.change((b"other", b"v"))
-    watching.create(WatchCreate(b"k", progress_notify=True))
-    assert watching.hub.tick(10) == []
-    watching.hub.notify([revised])
-    assert [response.header.revision for response in read(watching.hub.tick(20))] == [2]
-
-
-def test_progress_notify_waits_for_the_start_revision() -> None:
-    """Before that revision, the watcher has not begun, even if the next revision is its first."""
-    watching = Watching()
-    watching.create(WatchCreate(b"k", start_revision=2, progress_notify=True))
-    assert watching.hub.tick(10) == []
-    watching.put(b"other")
-    assert [response.header.revision for response in read(watching.hub.tick(20))] == [2]
-
-
 def test_a_short_read_does_not_move_watchers_back() -> None:
     """A read of large values may end before the position of a watcher that shares it."""
     watching = Watching()
@@ -610,32 +484,6 @@ def test_repeated_notifications_are_ignored() -> None:
     revised = watching.store.change((b"k", b"v"))
     assert len(watching.hub.notify([revised, revised])) == 1
     assert watching.hub.notify([revised]) == []
-
-
-def test_progress_notify_is_sent_only_to_idle_watchers() -> None:
-    """An interval without a message causes one. An event makes it unnecessary."""
-    watching = Watching()
-    watching.create(WatchCreate(b"a", progress_notify=True))
-    watching.create(WatchCreate(b"b", progress_notify=True))
-    watching.create(WatchCreate(b"c"))
-    watching.put(b"a")
-    assert watching.hub.tick(9.9) == []
-    [progress] = read(watching.hub.tick(10))
-    assert (progress.watch_id, progress.header.revision, len(progress.events)) == (1, 2, 0)
-    assert watching.hub.tick(19) == []
-    assert [response.watch_id for response in read(watching.hub.tick(20))] == [0, 1]
-
-
-def test_progress_notify_is_only_for_synced_watchers() -> None:
-    """Neither an unsynced watcher nor one before its start may report a revision."""
-    watching = Watching()
-    watching.put(b"k")
-    watching.create(WatchCreate(b"k", start_revision=1, progress_notify=True))
-    watching.create(WatchCreate(b"k", start_revision=9, progress_notify=True))
-    assert watching.hub.tick(10) == []
-    watching.catch_up()
-    assert watching.hub.tick(20) == [], "the replay was a message"
-    assert [response.watch_id for response in read(watching.hub.tick(30))] == [0]
 
 
 def test_fragments_only_on_request() -> None:
