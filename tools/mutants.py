@@ -2,6 +2,7 @@
 
 import os
 import re
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
@@ -19,7 +20,6 @@ PATHS: Final = [Path("actcd", name.removeprefix("actcd/")) for name in os.enviro
 OPPOSITES: Final = {"any": "all", "all": "any", "min": "max", "max": "min"}
 STEP: Final = m.Expr(m.Call() | m.Yield()) | m.Raise() | m.Del() | m.AugAssign() | m.Assign([m.AssignTarget(~m.Name())])
 PROPERTY: Final = r"@(\w*property)\n    def (\w+)", r"\2 = \1(lambda self: self.get_\2())\n    def get_\2"
-CAUGHT: Final = {"killed", "timeout"}
 
 
 def mistakes(node: Any) -> Iterator[Any]:
@@ -49,7 +49,8 @@ if __name__ == "__main__":
     for path in PATHS:
         (data := SourceFileMutationData(path=path)).load()
         results = {name: status_by_exit_code[code] for name, code in data.exit_code_by_key.items() if code is not None}
-        missed = [name for name, result in results.items() if result not in CAUGHT]
+        missed = [name for name, result in results.items() if result != "killed"]
         for name in missed:
             print(f"\n{name}: {results[name]}", *get_diff_for_mutant(name, path=path).splitlines()[3:], sep="\n")
-        print(f"\n{path}: {len(missed)} of {len(results)} mutants survive")
+        counts = (f"{count} {result}" for result, count in Counter(results.values()).items())
+        print(f"\n{path}: {len(results)} mutants", *counts, sep=", ")
