@@ -8,7 +8,7 @@ from __future__ import annotations
 import datetime as dt
 from typing import TYPE_CHECKING
 
-from actcd.files.owners import as_owner
+from actcd.files.owners import as_owner, make_folder
 from actcd.files.replace import replacing
 
 if TYPE_CHECKING:
@@ -41,8 +41,7 @@ def self_signed(
             _check(certificate, logger)
             return certificate, key
         for directory in (folder.parent, folder):
-            with as_owner(model, directory.parent) as parent:
-                (parent / directory.name).mkdir(mode=0o700, exist_ok=True)
+            make_folder(directory, model)
         made, made_key, until = issue(list(dict.fromkeys(hosts)), validity_years)
         logger.warning("automatically generate certificates", certificate_validity_bound_not_after=until.isoformat())
         for path, content in ((key, made_key), (certificate, made)):

@@ -1,13 +1,17 @@
 """The programs whose system calls test_power_loss.py records. Arguments: the name of a load, a folder, its options."""
 
 import json
+import os
 import sys
+import threading
 from pathlib import Path
 from random import Random
 
 import actcd
+from actcd.cli.__main__ import main
 from actcd.core.mvcc.store import Store
 from actcd.files import piecewise_delete
+from actcd.net.ports import reserve_port
 from actcd.storage import leveldb, leveldb_opening, leveldb_repair
 from actcd.storage.records import cleaning, log, segment
 from tests.support.power_loss import promise
@@ -115,6 +119,26 @@ def member(folder, **settings):
         node.stop()
         node.start()
         put(9, 10)
+
+
+def seat(folder):
+    """Found a cluster from the list `members`, with generated certificates. End abruptly after the first write."""
+    reserved = reserve_port(), reserve_port()
+    client_port, peer_port = (each.getsockname()[1] for each in reserved)
+    client_url = f"http://127.0.0.1:{client_port}"
+
+    def put():
+        try:
+            with actcd.Client(client_url, timeout=120, connect_timeout=120) as client:
+                client.put("key", "value")
+            os._exit(0)
+        finally:
+            os._exit(1)
+
+    threading.Thread(target=put, daemon=True).start()
+    sys.argv[1:] = [f"--data-dir={folder}/data", "--name=a", f"--members=a=https://127.0.0.1:{peer_port}"]
+    sys.argv += ["--peer-auto-tls", f"--listen-client-urls={client_url}", f"--advertise-client-urls={client_url}"]
+    main()
 
 
 if __name__ == "__main__":

@@ -37,6 +37,8 @@ pytestmark = [pytest.mark.e2e, pytest.mark.long]
 
 SEEDS_COUNT = int(os.environ.get("ACTCD_POWER_LOSS_SEEDS", "1"))
 IMAGES_PER_CALL = {"one log": 0.06, "two logs": 0.25, "new CURRENT": 2}
+NO_SMALL_FILES = {"db", "wal", "reserve", "lock", "staging"}
+"""The store and the log have their own tests, and the others hold no data."""
 
 
 def recorded(load, folder, **options):
@@ -112,3 +114,20 @@ def test_a_member_that_loses_all_unsynced_data_has_every_acknowledged_write(tmp_
             assert sorted(int(kv.value) for kv in found) == list(range(2, found.revision + 1))[-3:]
         shutil.rmtree(folder)
     assert disk.promised == 10
+
+
+def test_every_small_file_of_a_serving_member_is_durable(tmp_path):
+    """This finds files that unit/daemon/test_small_files.py does not know."""
+
+    def small_files(folder):
+        paths = (path for path in folder.rglob("*") if path.is_file())
+        names = (path.relative_to(folder) for path in paths)
+        return {str(name): (folder / name).read_bytes() for name in names if not NO_SMALL_FILES & set(name.parts)}
+
+    disk, calls = recorded(loads.seat, tmp_path)
+    for _ in disk.replay(calls):
+        pass
+    write_image(disk.top.image(nothing), tmp_path / "image")
+    written = small_files(tmp_path / "disk")
+    assert written.keys() >= {"data/member/keeps-history", "data/member/seat", "data/fixtures/peer/key.pem"}
+    assert small_files(tmp_path / "image") == written
