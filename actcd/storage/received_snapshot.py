@@ -14,6 +14,7 @@ from __future__ import annotations
 import errno
 import os
 from contextlib import suppress
+from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from actcd.core.alarms.copy_mark import COPY_MARK
@@ -44,6 +45,7 @@ if TYPE_CHECKING:
 
 _CONF_STATE = Bucket.META.prefix + b"confState"
 _RECEIVED = ".snap.db"
+_RECEIVED_NAME = "[0-9a-f]" * 16 + _RECEIVED
 _INDEX_MAX = (1 << 64) - 1
 
 FREE_BYTES_MIN = 16 << 20
@@ -191,5 +193,5 @@ def discard_received(folder: Path, up_to: int = _INDEX_MAX, fs: FileSystem = DIS
     snapshots that the log does not contain are sent again.
     """
     for name in fs.list(folder):
-        if name.endswith(_RECEIVED) and name <= snapshot_path(folder, up_to).name:
+        if fnmatchcase(name, _RECEIVED_NAME) and name <= snapshot_path(folder, up_to).name:
             discard_snapshot(folder / name, fs)

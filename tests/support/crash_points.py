@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 KILLED, POWER_LOST, PARTLY_SYNCED = "killed", "power lost", "power lost, with half of what was not synced"
 DELETIONS_SYNCED = "power lost, with the deletions that were not synced"
 _SYNCS = ("fsync", "fdatasync")
-_CHANGES = ("pwrite", "ftruncate", "rename", "unlink", "rmdir", "mkdir")
+_CHANGES = ("pwrite", "ftruncate", "rename", "replace", "unlink", "rmdir", "mkdir")
 
 
 class Moments:

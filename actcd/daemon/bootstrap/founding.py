@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from actcd.daemon.wiring.extension_loader import Extension
 
 _RESTORING: Final = "restoring"
+_ATTEMPT: Final = f"{_RESTORING}-{'[0-9a-f]' * 16}"
 
 
 def consult_extensions(
@@ -64,7 +65,7 @@ def consult_extensions(
 
 def _remove_attempts(directory: DataDirectory) -> None:
     for parent in (directory.member, directory.wal):
-        for folder in files_in(parent, f"{_RESTORING}*"):
+        for folder in (parent / _RESTORING, *files_in(parent, _ATTEMPT)):
             shutil.rmtree(folder, ignore_errors=True)
 
 
