@@ -71,6 +71,13 @@ def test_applied_entries_count_as_committed() -> None:
     assert force(applied(6, (ONE, TWO)), [normal(5), normal(6), change(7, remove_member_change(TWO))], 4).last == 6
 
 
+def test_entries_that_the_store_has_are_skipped() -> None:
+    """The log begins at a snapshot, before the store's last entry. Its effects are in the store."""
+    state = applied(4, (ONE, TWO))
+    entries = [normal(3), change(4, remove_member_change(TWO)), normal(5)]
+    assert force(state, entries, commit=4) == ForcedCluster(Index(5), (remove_member_change(TWO),))
+
+
 def test_changes_between_the_store_and_the_commit_count() -> None:
     """Members that they add must be removed, too. Members that they remove must not be removed twice."""
     entries = [change(5, remove_member_change(THREE)), change(6, add_member_change(member(FOUR))), normal(7)]
@@ -125,6 +132,8 @@ def test_changes_of_several_members_count_too() -> None:
     left = Entry(Term(2), Index(6), EntryType.CONF_CHANGE_V2, b"")
     state = applied(4, (ONE, TWO, THREE, FOUR))
     assert force(state, [entered, left, normal(7)], commit=6) == ForcedCluster(Index(7), (remove_member_change(FOUR),))
+    with pytest.raises(ForceNewClusterError, match="was removed"):
+        force(state, [entered, left], commit=6, local=TWO)
     state = applied(4, (ONE, TWO, THREE))
     with pytest.raises(ForceNewClusterError, match="a change of several members has not finished"):
         force(state, [entered, left, normal(7)], commit=5)

@@ -10,8 +10,6 @@ from typing import TYPE_CHECKING
 import pytest
 import structlog
 
-from actcd.config.schema import Config
-from actcd.config.urls import parse_initial_cluster, parse_urls
 from actcd.core.apply.conf_state import encode_conf_state
 from actcd.core.membership.change import add_member_change
 from actcd.core.membership.member import Member
@@ -29,26 +27,14 @@ from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.received_snapshot import snapshot_path
 from actcd.wal.codec import encode_conf_change
+from tests.unit.daemon.bootstrap.data import FORCED, A, B, configured
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-TOKEN = "etcd-cluster"
+    from actcd.config.schema import Config
 
-
-def configured(*, force: bool = False, learners_max: int = 1) -> Config:
-    """Return the configuration of member a in the cluster of a, b and c."""
-    config = Config()
-    cluster = parse_initial_cluster("a=http://m1:1,b=http://m2:1,c=http://m3:1")
-    clustering = config.clustering._replace(
-        initial_cluster=cluster, initial_advertise_peer_urls=parse_urls("http://m1:1")
-    )
-    return config._replace(
-        member=config.member._replace(name="a"),
-        clustering=clustering,
-        features=config.features._replace(max_learners=learners_max),
-        unsafe=config.unsafe._replace(force_new_cluster=force),
-    )
+TWO_LEARNERS = configured(features={"max_learners": 2})
 
 
 def booted(root: Path, config: Config, found: RemoteCluster | None = None) -> tuple[BootstrappedServer, DataDirectory]:
@@ -70,35 +56,31 @@ def stopped(start: tuple[BootstrappedServer, DataDirectory]) -> None:
     directory.close()
 
 
-def id_of(name: str, url: str) -> MemberId:
-    return Member.new(name, [url], TOKEN).id
-
-
 def test_a_forced_member_starts_alone_and_its_log_says_so(tmp_path: Path) -> None:
     """The log records the decision, so the next start has the same result with the setting and without it."""
     start = booted(tmp_path, configured())
     start[0].wal.append([Entry(Term(1), Index(4), EntryType.NORMAL, b"")], HardState(Term(1), MemberId(0), Index(3)))
     stopped(start)
-    for force in (True, True, False):
-        start = booted(tmp_path, configured(force=force))
+    for config in (FORCED, FORCED, configured()):
+        start = booted(tmp_path, config)
         raft, applier = start[0].raft, start[0].applier
         assert (raft.commit, raft.log.last) == (6, 6)  # three additions, the entry, and two removals
         applier.apply(raft.log.entries(1, 7), Term(1))
-        assert applier.conf_state == ConfState((id_of("a", "http://m1:1"),))
+        assert applier.conf_state == ConfState((A.id,))
         assert [member.name for member in applier.cluster.members] == ["a"]
         stopped(start)
 
 
 def test_without_data_nothing_is_forced(tmp_path: Path) -> None:
     """In an empty directory the setting has no effect: the member starts a new cluster, as in etcd."""
-    start = booted(tmp_path, configured(force=True))
+    start = booted(tmp_path, FORCED)
     assert (start[0].raft.commit, start[0].raft.log.last) == (3, 3)
     stopped(start)
 
 
 def test_a_removed_member_cannot_be_forced(tmp_path: Path) -> None:
     """The error says what to do instead."""
-    own, other = id_of("a", "http://m1:1"), id_of("b", "http://m2:1")
+    own, other = A.id, B.id
     start = booted(tmp_path, configured())
     store = start[0].applier.store
     store.bucket_put(Bucket.MEMBERS_REMOVED, f"{own:x}".encode(), b"removed")
@@ -108,7 +90,7 @@ def test_a_removed_member_cannot_be_forced(tmp_path: Path) -> None:
     store.flush(sync=True)
     stopped(start)
     with pytest.raises(BootstrapError, match=f"cannot force a new cluster: member {own:x} was removed"):
-        booted(tmp_path, configured(force=True))
+        booted(tmp_path, FORCED)
 
 
 def test_more_learners_than_are_allowed(tmp_path: Path) -> None:
@@ -116,7 +98,7 @@ def test_more_learners_than_are_allowed(tmp_path: Path) -> None:
     learners = [
         add_member_change(Member(MemberId(number), (f"http://m{number}:1",), is_learner=True)) for number in (4, 5)
     ]
-    start = booted(tmp_path, configured(learners_max=2))
+    start = booted(tmp_path, TWO_LEARNERS)
     applier = start[0].applier
     applier.apply(start[0].raft.log.entries(1, 4), Term(1))
     changes = [
@@ -130,15 +112,14 @@ def test_more_learners_than_are_allowed(tmp_path: Path) -> None:
     stopped(start)
     with pytest.raises(BootstrapError, match="membership: too many learner members in cluster"):
         booted(tmp_path, configured())
-    stopped(booted(tmp_path, configured(learners_max=2)))
+    stopped(booted(tmp_path, TWO_LEARNERS))
 
 
 def test_joining_a_cluster_with_more_learners_than_are_allowed(tmp_path: Path) -> None:
     """The error comes before anything is written."""
     own = Member(MemberId(7), ("http://m1:1",))
     others = [Member(MemberId(number), (f"http://m{number}:1",), is_learner=True, name="n") for number in (2, 3)]
-    config = configured()
-    config = config._replace(clustering=config.clustering._replace(initial_cluster_state="existing"))
+    config = configured(clustering={"initial_cluster_state": "existing"})
     found = RemoteCluster(9, (own, *others))
     with pytest.raises(BootstrapError, match="too many learner members"):
         booted(tmp_path, config, found)

@@ -13,9 +13,12 @@ from pathlib import Path
 import pytest
 
 from actcd.daemon.bootstrap.datadir import Content, DataDirectory, DataDirectoryError, identify, take
+from actcd.files.unfinished import Unfinished
 from tests.support.linux import needs_linux
 
 ROOT = Path(__file__).resolve().parents[4]
+WORK = ".actcd-work-01234567-0123456789abcdef.part"
+RESTORE = WORK.replace("work", "restore")
 
 
 class Warnings:
@@ -42,6 +45,9 @@ def taken(root: Path, log: Warnings | None = None) -> DataDirectory:
         (["lost+found", "x"], Content.OTHER, ("x",)),
         (["lost+found"], Content.EMPTY, ()),
         (["member", "x"], Content.MEMBER, ("x",)),
+        (["Member", "member.bak"], Content.OTHER, ("Member", "member.bak")),
+        ([WORK], Content.EMPTY, ()),
+        ([f"{WORK}.bak"], Content.OTHER, (f"{WORK}.bak",)),
     ],
 )
 def test_identify(tmp_path: Path, names: list[str], content: Content, unknown: tuple[str, ...]) -> None:
@@ -106,7 +112,38 @@ def test_etcds_own_directory_is_refused_with_the_command_that_moves_it(tmp_path:
         taken(root)
     with pytest.raises(DataDirectoryError, match=re.escape("--wal-dir /log --to actcd`")):
         take(root, "/log", Warnings())
+    with pytest.raises(DataDirectoryError, match=re.escape(command)):
+        identify(root)
     assert sorted(path.name for path in (root / "member").iterdir()) == ["snap"]
+
+
+def test_a_folder_with_the_name_of_etcds_store_is_not_refused(tmp_path: Path) -> None:
+    (tmp_path / "member" / "snap" / "db").mkdir(parents=True)
+    assert identify(tmp_path).content is Content.MEMBER
+
+
+@pytest.mark.parametrize("place", [".", "member"])
+def test_an_interrupted_restore_is_refused_until_its_store_is_in_place(tmp_path, place):
+    """The member would start empty, or with a log but no store."""
+    (tmp_path / place / RESTORE).mkdir(parents=True)
+    with pytest.raises(DataDirectoryError, match="restore"):
+        taken(tmp_path)
+    (tmp_path / "member" / "db").mkdir(parents=True)
+    taken(tmp_path).close()
+    assert not (tmp_path / place / RESTORE).exists()
+
+
+def test_a_start_removes_only_the_work_of_killed_commands(tmp_path):
+    member = tmp_path / "member"
+    kept = [member / "db", member / f"{WORK}.bak", member / WORK.upper(), member / WORK[1:]]
+    abandoned = [member / WORK.replace("ef.", "00."), member / WORK.replace("ef.", "11.")]
+    for folder in (*kept, *abandoned):
+        folder.mkdir(parents=True)
+    with Unfinished(member, tidies=False) as running:
+        running.mkdir()
+        taken(tmp_path).close()
+        assert all(folder.exists() for folder in (*kept, running))
+    assert not any(folder.exists() for folder in abandoned)
 
 
 def test_a_file_is_no_data_directory(tmp_path: Path) -> None:
@@ -117,10 +154,12 @@ def test_a_file_is_no_data_directory(tmp_path: Path) -> None:
         taken(path)
 
 
-def test_a_file_where_a_directory_belongs_is_refused(tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", ["member", "member/snap", "member/wal"])
+def test_a_file_where_a_directory_belongs_is_refused(tmp_path: Path, name: str) -> None:
     """This includes subdirectories."""
-    (tmp_path / "member").touch()
-    with pytest.raises(DataDirectoryError, match="member"):
+    (tmp_path / name).parent.mkdir(exist_ok=True)
+    (tmp_path / name).touch()
+    with pytest.raises(DataDirectoryError, match=name):
         taken(tmp_path)
 
 
@@ -199,6 +238,15 @@ def test_a_second_taker_is_refused(tmp_path: Path) -> None:
     second = taken(tmp_path)
     assert second.content is Content.MEMBER
     second.close()
+
+
+def test_a_file_system_without_locks_is_not_reported_as_another_process(tmp_path, monkeypatch):
+    def flock(*_):
+        raise OSError(errno.ENOLCK, os.strerror(errno.ENOLCK))
+
+    monkeypatch.setattr("fcntl.flock", flock)
+    with pytest.raises(DataDirectoryError, match=os.strerror(errno.ENOLCK)):
+        taken(tmp_path)
 
 
 def test_the_lock_ends_with_the_process(tmp_path: Path) -> None:
