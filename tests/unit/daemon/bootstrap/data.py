@@ -39,11 +39,23 @@ def configured(**groups):
 FORCED = configured(unsafe={"force_new_cluster": True})
 
 
+class Backend(MemoryBackend):
+    """Closing a real one undoes its changes, unless it was accepted."""
+
+    is_open = is_accepted = False
+
+    def accept(self):
+        self.is_accepted = True
+
+    def close(self):
+        self.is_open = False
+
+
 class Data:
     """Entries 1 to 3 add the members. Each later one puts a key, and fills more than a sector of the log."""
 
     def __init__(self):
-        self.fs, self.backend = MemoryFileSystem(), MemoryBackend()
+        self.fs, self.backend = MemoryFileSystem(), Backend()
         self.fs.make_folder(DIRECTORY.snap)
         self.entries = []
 
@@ -52,13 +64,16 @@ class Data:
 
         def open_backend(path, _make_room):
             self.fs.make_folder(path)
+            self.backend.is_open, self.backend.is_accepted = True, False
             return self.backend
 
         self.fs.end_process()
+        self.backend.close()
         self.fs.changes_left = changes_count
         logger = structlog.stdlib.BoundLogger(None, [structlog.testing.LogCapture()], {})
         env = BootstrapEnv(self.fs, open_backend, Random(1), segment_size_bytes=1 << 15, **env)
         self.member = bootstrap_storage(config or configured(), DIRECTORY, env, logger)
+        assert self.backend.is_accepted
         log = self.member.raft.log
         self.entries = list(log.entries(log.first, log.last + 1))
         return self.member

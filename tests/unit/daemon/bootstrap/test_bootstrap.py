@@ -27,7 +27,7 @@ from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.received_snapshot import snapshot_path
 from actcd.wal.codec import encode_conf_change
-from tests.unit.daemon.bootstrap.data import FORCED, A, B, configured
+from tests.unit.daemon.bootstrap.data import FORCED, MEMBERS, A, B, configured
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -156,36 +156,76 @@ def test_unusable_data_has_a_clear_error(tmp_path: Path, bucket: Bucket, key: by
             booted(tmp_path, configured())
 
 
-@pytest.mark.parametrize(
-    ("fault", "advice"),
-    [
-        (errno.ENOSPC, "Free some space, and start the member again. Do not delete that file"),
-        (errno.EIO, "Input/output error. Correct that, and start the member again. Do not delete the snapshot"),
-        (None, "cannot be read: .* Restore the data directory"),
-    ],
-)
-def test_an_installation_that_fails_is_repeated_unless_its_snapshot_is_damaged(tmp_path, monkeypatch, fault, advice):
-    node, directory = start = booted(tmp_path, configured())
+def interrupt_an_installation(root, *, missing=(), tree=None):
+    """Leave a received snapshot that the store lacks, and return its path. Its file lacks the rows *missing*."""
+    node, directory = start = booted(root, configured())
     node.applier.apply(node.raft.log.entries(1, 4), Term(1))
     node.applier.store.flush(sync=True)
     snapshot, backend = node.applier.raft_snapshot(), node.applier.store.backend
+    snapshot = snapshot._replace(data=tree or snapshot.data)
+    backend.write([(key, None) for key in missing])
     export(node.applier.store.view(), received := snapshot_path(directory.snap, 3), with_hash=True)
     node.snapshots.save(snapshot)
     node.wal.append((), None, snapshot)
     backend.write([(APPLIED_INDEX, None)], sync=True)
     stopped(start)
+    return received
+
+
+def test_an_installation_takes_the_members_that_its_file_lacks_from_the_snapshot(tmp_path):
+    """An older etcd may have them only there."""
+    rows = [Bucket.META.prefix + b"confState", *(Bucket.MEMBERS.prefix + each.hex_id.encode() for each in MEMBERS)]
+    interrupt_an_installation(tmp_path, missing=rows)
+    stopped(start := booted(tmp_path, configured()))
+    applier = start[0].applier
+    assert set(applier.cluster.members) == set(MEMBERS)
+    assert set(applier.conf_state.voters) == {each.id for each in MEMBERS}
+
+
+@pytest.mark.parametrize(
+    ("number", "is_bad_block", "advice"),
+    [
+        (errno.ENOSPC, False, "Free some space, and start the member again. Do not delete that file"),
+        (errno.EIO, False, "Input/output error. Correct that, and start the member again. Do not delete the snapshot"),
+        (errno.EIO, True, "cannot be read: .* Restore the data directory"),
+    ],
+)
+def test_an_installation_that_the_disk_fails_is_repeated(tmp_path, monkeypatch, number, is_bad_block, advice):
+    """A seat keeps its data in place, unless it finds the bad block again."""
+    received = interrupt_an_installation(tmp_path)
 
     def fail(*_, **__):
-        raise OSError(fault, os.strerror(fault), str(received))
+        raise OSError(number, os.strerror(number), str(received))
 
-    if fault:
-        monkeypatch.setattr("actcd.storage.received_snapshot.import_into", fail)
-    else:
-        os.truncate(received, 100)
+    monkeypatch.setattr("actcd.storage.received_snapshot.import_into", fail)
+    monkeypatch.setattr("actcd.daemon.bootstrap.storage.is_bad_block", lambda _: is_bad_block)
     with pytest.raises(BootstrapError, match=advice) as refused:
         booted(tmp_path, configured())
-    assert bool(damage_in(refused.value, [tmp_path])) == (not fault)
-    if fault:
-        monkeypatch.undo()
-        stopped(start := booted(tmp_path, configured()))
-        assert len(start[0].applier.cluster.members) == 3
+    assert not damage_in(refused.value, [tmp_path])
+    monkeypatch.undo()
+    stopped(start := booted(tmp_path, configured()))
+    assert len(start[0].applier.cluster.members) == 3
+
+
+@pytest.mark.parametrize("tree", [None, b"{"], ids=["its file", "its members"])
+def test_a_snapshot_that_cannot_be_read_is_damage(tmp_path, tree):
+    received = interrupt_an_installation(tmp_path, tree=tree)
+    if tree is None:
+        os.truncate(received, 100)
+    with pytest.raises(BootstrapError, match=r"cannot be read: .* Restore the data directory") as refused:
+        booted(tmp_path, configured())
+    assert damage_in(refused.value, [tmp_path])
+
+
+def test_a_first_start_that_cannot_create_its_store_can_be_repeated(tmp_path, monkeypatch):
+    """A seat does that in the same process, so the new log must not stay locked."""
+
+    def fail(*_):
+        raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
+
+    with monkeypatch.context() as patch:
+        patch.setattr(f"{__name__}.open_leveldb", fail)
+        with pytest.raises(OSError, match=os.strerror(errno.EMFILE)):
+            booted(tmp_path, configured())
+    stopped(start := booted(tmp_path, configured()))
+    assert start[0].last_index == 3

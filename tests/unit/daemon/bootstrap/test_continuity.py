@@ -2,16 +2,17 @@
 
 import pytest
 
-from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.key_encoding import Bucket
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, APPLIED_TERM, Bucket
 from actcd.core.raft.messages import ConfState, HardState
+from actcd.daemon.bootstrap.continuity import check_continuity, how_to_rescue
 from actcd.daemon.bootstrap.errors import InconsistentData
 from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
 from actcd.files.filesystem import SECTOR_SIZE_BYTES
 from actcd.storage.received_snapshot import snapshot_path
 from actcd.wal.codec import Metadata
 from actcd.wal.errors import WalHole
-from tests.unit.daemon.bootstrap.data import DIRECTORY, MEMBERS, A, B, Data, configured, founded
+from actcd.wal.recovery import read_log
+from tests.unit.daemon.bootstrap.data import DIRECTORY, MEMBERS, A, B, Backend, Data, configured, founded
 
 SAVE_THE_STORE = "--without-log"
 NO_FSYNC = configured(unsafe={"unsafe_no_fsync": True})
@@ -22,6 +23,7 @@ def refusal(data, kind=InconsistentData, config=None):
     with pytest.raises(kind) as refused:
         data.start(config)
     assert data.everything() == before
+    assert not data.backend.is_open
     return str(refused.value)
 
 
@@ -91,6 +93,15 @@ def test_a_store_that_has_the_entry_in_the_hole_is_the_better_copy(config):
     assert SAVE_THE_STORE in refusal(with_a_hole_in_entry_7(applied=7), config=config)
 
 
+def test_the_check_of_commands_refuses_a_hole_too():
+    data = with_a_hole_in_entry_7(applied=6)
+    data.fs.end_process()
+    log = read_log(DIRECTORY.wal, data.fs, data.member.snapshots)
+    with pytest.raises(WalHole):
+        check_continuity(data.backend, DIRECTORY.path, DIRECTORY.wal, data.fs, *log)
+    assert SAVE_THE_STORE in how_to_rescue(DIRECTORY.path)
+
+
 def test_without_syncs_a_hole_is_a_torn_write():
     assert with_a_hole_in_entry_7(applied=6).start(NO_FSYNC).last_index == 6
 
@@ -144,7 +155,7 @@ def test_a_restored_store_has_its_keys_and_only_its_new_members():
     assert keys_count(data) == 6
     assert (set(member.applier.cluster.members), set(member.applier.cluster.removed)) == ({A, B}, set())
     assert member.applier.conf_state == ConfState(tuple(sorted((A.id, B.id))))
-    assert (member.applier.store.applied_index, member.applier.store.view().applied_term) == (2, 1)
+    assert [data.backend.get(key) for key in (APPLIED_INDEX, APPLIED_TERM)] == [(2).to_bytes(8), (1).to_bytes(8)]
 
 
 def test_a_restored_store_continues_with_its_own_log_after_an_election():
@@ -169,9 +180,11 @@ def test_a_restored_store_continues_beside_a_log_that_has_seen_no_election():
     assert keys_count(data) == 6
 
 
-def test_a_store_without_keys_is_not_mistaken_for_a_restored_one():
-    data = founded(applied=3)
+@pytest.mark.parametrize("applied", [pytest.param(3, id="no keys"), pytest.param(4, id="a key from a leader")])
+def test_a_store_from_before_the_last_election_is_not_mistaken_for_a_restored_one(applied):
+    data = founded(applied=applied)
     data.member.wal.append((), HardState(3, 0, 9))
+    data.member.wal.sync()
     assert data.start().last_index == 9
 
 
@@ -184,7 +197,7 @@ def test_the_log_of_a_restore_is_refused_without_its_store(has_later_snapshot):
     if has_later_snapshot:
         data.apply(4)
         data.save_snapshot()
-    data.backend = MemoryBackend()
+    data.backend = Backend()
     assert SAVE_THE_STORE not in refusal(data)
 
 

@@ -146,6 +146,11 @@ def test_a_start_removes_only_the_work_of_killed_commands(tmp_path):
     assert not any(folder.exists() for folder in abandoned)
 
 
+def test_a_name_that_the_locale_cannot_encode_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(DataDirectoryError, match="LC_ALL"):
+        identify(tmp_path / "\ud800")
+
+
 def test_a_file_is_no_data_directory(tmp_path: Path) -> None:
     """The error names the path and the reason."""
     path = tmp_path / "file"
@@ -238,6 +243,24 @@ def test_a_second_taker_is_refused(tmp_path: Path) -> None:
     second = taken(tmp_path)
     assert second.content is Content.MEMBER
     second.close()
+
+
+def test_each_descriptor_of_a_lock_is_closed_once(tmp_path, monkeypatch):
+    """A seat takes its directory again and again, and another file may have the number of a closed one."""
+    first, close, are_locks = taken(tmp_path), os.close, []
+    lock = (first.member / "lock").stat()
+
+    def close_unless_standard(descriptor):
+        assert descriptor > 2
+        are_locks.append(os.path.samestat(os.fstat(descriptor), lock))
+        close(descriptor)
+
+    monkeypatch.setattr(os, "close", close_unless_standard)
+    with pytest.raises(DataDirectoryError):
+        taken(tmp_path)
+    first.close()
+    first.close()
+    assert sum(are_locks) == 2
 
 
 def test_a_file_system_without_locks_is_not_reported_as_another_process(tmp_path, monkeypatch):

@@ -101,6 +101,19 @@ def test_after_a_crash_the_next_start_has_all_restored_data_or_a_log_without_its
     assert all(files == RESTORED for files in seen)
 
 
+def test_the_store_is_not_put_in_place_before_its_snapshots_are_durable(tmp_path, monkeypatch):
+    """With the store in place, the next start would only move the log."""
+
+    def fsync(descriptor):
+        if os.path.samestat(os.fstat(descriptor), (tmp_path / "member/snap").stat()):
+            raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    monkeypatch.setattr("actcd.files.datasync.full_sync", fsync)
+    with pytest.raises(OSError, match=os.strerror(errno.EIO)):
+        files_after(tmp_path, restore)
+    assert not (tmp_path / "member/db").exists()
+
+
 def test_an_unreadable_backup_only_warns_unless_the_member_is_stopped():
     extensions, warnings = [extension(predecessor=refuse), extension(predecessor=lambda *_: "found")], []
     assert find_predecessor(extensions, (), lambda: False, warnings.append) == "found"

@@ -18,11 +18,11 @@ def history(tmp_path):
     return KeptHistory(str(tmp_path))
 
 
-def settled(history, *, begin=None, recorded=None, retention="", is_new=False, compacted=0, cluster_id=7):
+def settled(history, *, begin=None, recorded=None, retention="", is_new=False, compacted=None, cluster_id=7):
     if recorded is not None:
         history.record(is_kept=recorded)
     member = (founded(last=3, applied=3) if is_new else founded()).start()
-    if compacted:
+    if compacted is not None:
         member.applier.store.begin_compaction(compacted)
         member.applier.store.flush()
     clustering = {"auto_compaction_mode": "periodic", "auto_compaction_retention": retention or "0"}
@@ -41,6 +41,7 @@ def settled(history, *, begin=None, recorded=None, retention="", is_new=False, c
         pytest.param({"begin": FOUNDS, "is_new": True, "retention": "1h"}, False, id="founds with compaction"),
         pytest.param({"is_new": True, "retention": "1h"}, False, id="a founder crashed before its record"),
         pytest.param({"retention": "1h"}, True, id="data of 0.2.0 that was never compacted"),
+        pytest.param({"compacted": 0}, True, id="data of 0.2.0 whose compaction removed nothing"),
         pytest.param({"compacted": 1}, False, id="data of 0.2.0 that was compacted"),
         pytest.param({"compacted": 1, "cluster_id": 0}, True, id="older data that a client has compacted"),
     ],
