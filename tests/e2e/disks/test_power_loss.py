@@ -117,7 +117,7 @@ def test_a_member_that_loses_all_unsynced_data_has_every_acknowledged_write(tmp_
 
 
 def test_every_small_file_of_a_serving_member_is_durable(tmp_path):
-    """This finds files that unit/daemon/test_small_files.py does not know."""
+    """The whole directory is compared, so a new file is covered without a row anywhere."""
 
     def small_files(folder):
         paths = (path for path in folder.rglob("*") if path.is_file())
