@@ -6,99 +6,43 @@ import errno
 import os
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from random import Random
 from typing import TYPE_CHECKING
 
 import pytest
 
-from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState, Snapshot, SnapshotMetadata
+from actcd.core.raft.messages import Entry, EntryType, HardState, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, MemberId, Term
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem
-from actcd.wal.codec import Metadata
 from actcd.wal.errors import DiskFull, SnapshotNotFound, WalCorrupt, WalFailed
 from actcd.wal.log import WriteAheadLog, exists, valid_snapshots
 from actcd.wal.record import CRC, ENTRY, METADATA, SNAPSHOT, STATE, RecordReader, frame_crc, frame_record
 from actcd.wal.segment import reserve
 from tests.support.encoders import encode_entry
 from tests.support.memory_filesystem import MemoryFile, MemoryFileSystem
+from tests.unit.wal.logs import (
+    CONF_STATE,
+    FIRST_NAME,
+    FOLDER,
+    FROM_THE_START,
+    METADATA_HERE,
+    SEGMENT_SIZE_BYTES,
+    content,
+    entry,
+    fill,
+    kinds,
+    new_log,
+    note_snapshot,
+    open_log,
+    reopened,
+    replace,
+    segments,
+    state,
+)
 
 if TYPE_CHECKING:
-    from actcd.wal.replay import Replay
-
-FOLDER = Path("/data/wal")
-METADATA_HERE = Metadata(MemberId(0x1234), 0x5678)
-FROM_THE_START = (Index(0), Term(0))
-SEGMENT_SIZE_BYTES = 4096
-CONF_STATE = ConfState((MemberId(0x1234),))
-FIRST_NAME = "0000000000000000-0000000000000000.wal"
-
-
-def entry(index: int, term: int = 1, size: int = 100) -> Entry:
-    """Return an entry whose data depends on its index and has no zero byte."""
-    return Entry(Term(term), Index(index), EntryType.NORMAL, bytes([index % 255 + 1]) * size)
-
-
-def state(commit: int, term: int = 1) -> HardState:
-    """Return a hard state with a vote."""
-    return HardState(Term(term), METADATA_HERE.node_id, Index(commit))
-
-
-def new_log(fs: MemoryFileSystem, max_wals: int = 0, segment_size_bytes: int = SEGMENT_SIZE_BYTES) -> WriteAheadLog:
-    """Return a new log on an empty disk."""
-    fs.make_folder(FOLDER.parent)
-    return WriteAheadLog.create(FOLDER, fs, METADATA_HERE, segment_size_bytes=segment_size_bytes, max_wals=max_wals)
-
-
-def note_snapshot(log: WriteAheadLog, index: int, term: int) -> None:
-    """Record a snapshot in the log, durably."""
-    log.append([], None, Snapshot(SnapshotMetadata(CONF_STATE, Index(index), Term(term))))
-    log.sync()
-
-
-def open_log(fs: MemoryFileSystem, index: int = 0, term: int = 0, max_wals: int = 0) -> tuple[WriteAheadLog, Replay]:
-    return WriteAheadLog.open(
-        FOLDER, fs, (Index(index), Term(term)), segment_size_bytes=SEGMENT_SIZE_BYTES, max_wals=max_wals
-    )
-
-
-def reopened(fs: MemoryFileSystem, index: int = 0, term: int = 0) -> Replay:
-    """Return the contents of the log, as the next start reads them."""
-    log, replay = open_log(fs, index, term)
-    log.close()
-    return replay
-
-
-def content(fs: MemoryFileSystem, name: str) -> bytes:
-    """Return all bytes of a file of the log."""
-    file = fs.open(FOLDER / name)
-    return file.read_at(0, file.size())
-
-
-def replace(fs: MemoryFileSystem, name: str, data: bytes) -> None:
-    """Replace the contents of a file of the log, durably."""
-    file = fs.create(FOLDER / name)
-    file.write_at(0, data)
-    file.fdatasync()
-    file.close()
-
-
-def fill(log: WriteAheadLog, first: int, last: int) -> None:
-    """Append and sync entries one by one."""
-    for index in range(first, last + 1):
-        log.append([entry(index)], state(index))
-        log.sync()
-
-
-def segments(fs: MemoryFileSystem) -> list[str]:
-    """Return the names of all segments."""
-    return [name for name in fs.list(FOLDER) if name.endswith(".wal")]
-
-
-def kinds(data: bytes) -> list[int]:
-    """Return the types of all records in a segment."""
-    return [record.kind for record in iter(RecordReader("x", data, None).next, None)]
+    from pathlib import Path
 
 
 def test_a_new_log_is_etcds() -> None:
