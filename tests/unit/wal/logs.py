@@ -41,7 +41,7 @@ def new_log(fs: MemoryFileSystem, max_wals: int = 0, segment_size_bytes: int = S
 
 def note_snapshot(log: WriteAheadLog, index: int, term: int) -> None:
     """Record a snapshot in the log, durably."""
-    log.append([], None, Snapshot(SnapshotMetadata(CONF_STATE, Index(index), Term(term))))
+    log.append([], None, snapshot(index, term))
     log.sync()
 
 
@@ -87,3 +87,29 @@ def segments(fs: MemoryFileSystem) -> list[str]:
 def kinds(data: bytes) -> list[int]:
     """Return the types of all records in a segment."""
     return [record.kind for record in iter(RecordReader("x", data, None).next, None)]
+
+
+def written_bytes(fs: MemoryFileSystem, name: str = FIRST_NAME) -> int:
+    """Return the end of the last record in a segment."""
+    reader = RecordReader(name, content(fs, name), None)
+    list(iter(reader.next, None))
+    return reader.offset
+
+
+def snapshot(index: int, term: int = 1) -> Snapshot:
+    return Snapshot(SnapshotMetadata(CONF_STATE, Index(index), Term(term)))
+
+
+def resembling(name: str) -> list[str]:
+    """Return names that differ slightly from *name*, which has two numbers of 16 hexadecimal digits and a suffix."""
+    stem, suffix = name.split(".")
+    return [
+        *(name + end for end in (".broken", ".tmp", ".db", "\n")),
+        *(start + name for start in ("0", "._")),
+        name[1:],
+        f"{stem}0.{suffix}",
+        f"{stem}_{suffix}",
+        f"{stem.upper()}.{suffix}",
+        f"{stem}.{suffix.upper()}",
+        name.replace("1", "\N{ARABIC-INDIC DIGIT ONE}"),
+    ]

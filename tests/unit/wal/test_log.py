@@ -603,6 +603,14 @@ FOREIGN_RECORDS = {
         [(ENTRY, encode_entry(entry(1, term=2))), (ENTRY, encode_entry(entry(2)))],
         "expected an entry of term 2 or later, found term 1",
     ),
+    "a term going back to an earlier entry's": (
+        [(ENTRY, encode_entry(entry(index, term))) for index, term in [(1, 1), (2, 2), (3, 1)]],
+        "found term 1",
+    ),
+    "an empty change": (
+        [(ENTRY, encode_entry(Entry(Term(1), Index(1), EntryType.CONF_CHANGE, b"")))],
+        "an invalid one",
+    ),
     "other metadata": ([(METADATA, b"\x08\x01\x10\x02")], "expected the same metadata in all segments"),
     "an unknown type": ([(6, b"")], "expected a type of record from 1 to 5, found 6"),
     "a state that is none": ([(STATE, b"\xff")], "expected data of its type"),
@@ -806,6 +814,9 @@ def test_a_failed_sync_is_final() -> None:
         log.sync()
     for attempt in (
         log.sync,
+        lambda: log.descriptor,
+        lambda: log.synced(None),
+        lambda: log.synced(OSError(errno.ENOSPC, "no room")),
         lambda: log.append([entry(4)], None),
         lambda: note_snapshot(log, 1, 1),
     ):

@@ -10,11 +10,14 @@ import pytest
 from actcd.core.raft.messages import ConfState, Entry, EntryType, HardState, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, MemberId, Term
 from actcd.wal.codec import Metadata
-from actcd.wal.errors import WalFailed
+from actcd.wal.errors import SnapshotNotFound, WalFailed
 from actcd.wal.log import WriteAheadLog
-from actcd.wal.recovery import Recovered, entries_before, recover
+from actcd.wal.recovery import Recovered, entries_before, read_log, recover
 from actcd.wal.snapshots import Snapshotter
 from tests.support.memory_filesystem import MemoryFileSystem
+from tests.support.torn_logs import zeroed
+from tests.unit.wal.logs import content, replace, segments
+from tests.unit.wal.logs import snapshot as snapshot_at
 
 WAL = Path("/data/wal")
 SNAP = Path("/data/snap")
@@ -110,3 +113,56 @@ def test_entries_before_a_snapshot_are_found_only_if_they_continue_the_store(fs)
         assert entries_before(own, start, WAL, fs) is None
     fs.remove(WAL / fs.list(WAL)[0])
     assert entries_before(own, (4, 3), WAL, fs) is None
+
+
+def with_torn_end(fs):
+    """Leave three segments with ten entries and a torn one, a snapshot at 9, and a damaged later one."""
+    log = new_log(fs)
+    for index in range(1, 11):
+        log.append([entry(index)], state(index))
+        log.sync()
+    Snapshotter(SNAP, fs, 0).save(snapshot_at(9))
+    fs.create(SNAP / f"{1:016x}-{10:016x}.snap").close()
+    log.append([entry(11)], None, snapshot_at(9))
+    log.close()
+    _, _, last = segments(fs)
+    replace(fs, last, content(fs, last).rstrip(b"\0")[:-60])
+
+
+@pytest.mark.parametrize(
+    ("index", "term", "found"),
+    [(10, 1, [entry(9), entry(10)]), (10, 2, None), (11, 1, None)],
+    ids=["the last entry", "another term", "the torn entry"],
+)
+def test_entries_before_a_snapshot_are_found_only_if_they_lead_to_it(fs, index, term, found):
+    with_torn_end(fs)
+    assert entries_before(snapshot_at(index, term), (8, 1), WAL, fs) == found
+
+
+def test_reading_the_log_changes_nothing_and_finds_the_same_as_a_start(fs):
+    with_torn_end(fs)
+    fs.changes_left = 0
+    found = read_log(WAL, fs, Snapshotter(SNAP, fs, 0))
+    recovered = started(fs)
+    assert found == (recovered.snapshot, recovered.replay)
+    assert (recovered.start, recovered.replay.entries) == ((9, 1), [entry(10)])
+
+
+def test_a_start_without_a_snapshot_for_its_deleted_segments_is_refused_and_changes_nothing(fs):
+    with_torn_end(fs)
+    for folder in (WAL, SNAP):
+        fs.remove(folder / fs.list(folder)[0])
+    fs.changes_left = 0
+    with pytest.raises(SnapshotNotFound):
+        recover(WAL, fs, Snapshotter(SNAP, fs, 0))
+
+
+def test_a_snapshot_is_used_if_only_the_torn_write_has_its_commit(fs):
+    log = new_log(fs)
+    Snapshotter(SNAP, fs, 0).save(snapshot_at(1))
+    log.append([entry(1)], None, snapshot_at(1))
+    log.append([entry(2)._replace(data=b"x" * 1000)], state(1))
+    fs.end_process()
+    [name] = segments(fs)
+    replace(fs, name, zeroed(content(fs, name), [512]))
+    assert started(fs).start == (1, 1)

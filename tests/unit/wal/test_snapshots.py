@@ -13,6 +13,7 @@ from actcd.files.filesystem import PosixFileSystem
 from actcd.wal.errors import DiskFull, WalFailed
 from actcd.wal.snapshots import Snapshotter
 from tests.support.memory_filesystem import MemoryFileSystem
+from tests.unit.wal.logs import resembling
 
 FOLDER = Path("/data/snap")
 
@@ -77,6 +78,30 @@ def test_a_damaged_snapshot_is_set_aside(fs: MemoryFileSystem, offset: int) -> N
     assert name in fs.list(FOLDER)
     snapshots.set_damaged_aside()
     assert fs.list(FOLDER) == ["0000000000000001-000000000000000a.snap", f"{name}.broken"]
+
+
+def test_all_damaged_snapshots_are_set_aside(fs):
+    """The checksum of an empty file is correct, too."""
+    names = [f"{number:016x}-{number:016x}.snap" for number in (0, 0x10, 0x11)]
+    for name in names:
+        fs.create(FOLDER / name).close()
+    snapshots = Snapshotter(FOLDER, fs, 0)
+    assert snapshots.newest() is None
+    snapshots.set_damaged_aside()
+    assert fs.list(FOLDER) == [f"{name}.broken" for name in names]
+
+
+@pytest.mark.parametrize("name", resembling("0000000000000001-000000000000000a.snap"))
+def test_a_file_that_only_resembles_a_snapshot_is_neither_read_nor_deleted(fs, name):
+    fs.create(FOLDER / name).close()
+    snapshots = Snapshotter(FOLDER, fs, 1)
+    snapshots.save(snapshot(20))
+    snapshots.purge(snapshot(20))
+    snapshots.forget_after(Index(0), Term(0))
+    assert snapshots.newest() is None
+    snapshots.set_damaged_aside()
+    snapshots.clear_unfinished()
+    assert fs.list(FOLDER) == [name]
 
 
 def test_a_snapshot_under_another_name_is_set_aside(fs: MemoryFileSystem) -> None:
