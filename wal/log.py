@@ -206,8 +206,6 @@ class WriteAheadLog:
             names = names[first_needed(names, index, term) :]
             expect_consecutive(folder, names)
             segments, replay = _read_segments(folder, fs, names, replayer, segment_size_bytes, check)
-            for each in (folder, folder.parent):
-                fs.fsync_folder(each)
         except OSError as error:
             raise failure(str(folder), error) from error
         saved = _Saved(replay.hard_state, replayer.last_index)
@@ -448,6 +446,8 @@ def _read_segments(
         # and their position are the same, so a torn write does no damage.
         files[-1].write_at(replayer.synced_to, data[replayer.synced_to : segments[-1].end.offset])
         files[-1].fdatasync()
+        for each in (folder, folder.parent):
+            fs.fsync_folder(each)
         opened.pop_all()
     return segments, replay
 

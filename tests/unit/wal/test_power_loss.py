@@ -147,6 +147,19 @@ def test_a_repair_keeps_the_entries_and_the_damaged_bytes(keeps):
         assert fs.list(SNAP) == [f"{1:016x}-{2:016x}.snap", f"{1:016x}-{4:016x}.snap.broken"]
 
 
+def test_a_start_that_fails_leaves_no_file_open():
+    for changes in count():
+        fs = Disk()
+        damaged(fs)
+        fs.files, fs.changes_left = [], changes
+        try:
+            started(fs)
+        except WalFailed:
+            fs.expect_all_closed()
+        else:
+            break
+
+
 def test_entries_that_a_failed_sync_left_in_the_cache_are_durable_after_a_start():
     fs = Disk()
     log = new_log(fs)
