@@ -55,6 +55,19 @@ def test_only_a_fitting_entry_with_its_hard_state_and_a_further_record_prove_a_s
     assert was_synced(before + bytes(10 * 24) + frames(after), len(before), commit=2, last_index=5) is is_hole
 
 
+@pytest.mark.parametrize(
+    "value",
+    [b"\x08\0\0\0\0\0\0\0\x08\x02\x10\0wxyz", b"\xff" * 8 + b"\x08\x02\x10\0\x08\x02\x10\0"],
+    ids=["invalid fields", "an impossible length"],
+)
+def test_a_value_that_only_begins_like_an_entry_does_not_hide_the_proof(value):
+    assert was_synced(bytes(512) + value + frames("7 state 8"), 0, commit=2, last_index=5)
+
+
+def test_a_value_with_records_that_are_not_aligned_proves_nothing():
+    assert not was_synced(bytes(513) + frames("7 state 8"), 0, commit=2, last_index=5)
+
+
 @pytest.mark.parametrize("first", [101, 3], ids=["new entries", "entries that replace uncommitted ones"])
 @pytest.mark.parametrize("size", [1, 1100], ids=["zeros at the start of a record", "zeros within a record"])
 @pytest.mark.parametrize("is_synced", [True, False], ids=["hole", "torn"])

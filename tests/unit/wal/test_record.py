@@ -262,3 +262,43 @@ def test_peeking_finds_records_without_reading_the_others() -> None:
     state, _ = frame_record(STATE, b"state", 0)
     assert list(peek_records(data + state + data + bytes(50), frozenset({STATE}))) == [(STATE, b"state")]
     assert list(peek_records(data + state[:-9], frozenset({STATE}))) == []
+
+
+@pytest.mark.parametrize(
+    ("start", "end", "is_torn"),
+    [
+        (24, 512, False),
+        (512, 1024, True),
+        (512, 1023, False),
+        (768, 1280, False),
+        (1024, 2000, True),
+        (1025, 2000, False),
+    ],
+    ids=["after a length", "a sector", "one byte less", "two halves", "its part of the last sector", "less than that"],
+)
+def test_a_record_is_torn_only_if_all_that_it_has_in_one_sector_is_zero(start, end, is_torn):
+    """A length and the rest of its sector are written together."""
+    data, _ = segment(1400)
+    error, _ = failure(data[:start] + bytes(end - start) + data[end:])
+    assert isinstance(error, TornRecord) is is_torn
+
+
+def test_a_length_of_zero_is_the_end_only_if_the_rest_of_its_sector_is_zero():
+    data, ends = segment(10)
+    assert read_all(data.ljust(512, b"\0") + b"x").offset == ends[-1]
+    error, _ = failure(data.ljust(511, b"\0") + b"x")
+    assert not isinstance(error, TornRecord)
+
+
+@pytest.mark.parametrize("at", [480, 488, 496, 504])
+def test_a_record_that_begins_near_the_end_of_a_sector_is_torn_without_the_next_and_corrupt_with_another_length(at):
+    """The border may divide the record's head, whose size depends on the checksum. Its data has a sector of zeros."""
+    before, ends = segment(at - 48)
+    assert ends[-1] == at
+    crc = read_all(before).crc
+    for number in range(40):
+        data = before + frame_record(ENTRY, b"x" * 600 + bytes(1100) + b"%d" % number, crc)[0] + bytes(512)
+        assert isinstance(failure(data[:512] + bytes(512) + data[1024:])[0], TornRecord)
+        longer = bytearray(data)
+        longer[at + 1] += 1
+        assert not isinstance(failure(bytes(longer))[0], TornRecord)
