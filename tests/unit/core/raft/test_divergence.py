@@ -4,6 +4,7 @@ from itertools import product
 
 import pytest
 
+from actcd.core.raft.divergence import contradicts
 from actcd.core.raft.events import LogsDiverged
 from actcd.core.raft.log import TERM_BOUNDS_MAX, RaftLog
 from actcd.core.raft.messages import ConfState, MessageType, Snapshot, SnapshotMetadata
@@ -42,6 +43,51 @@ def test_exactly_the_leaders_that_lack_a_committed_entry_are_found(terms):
         follower = make_node(OWN, commit=commit, applied=commit)
         follower.compact(commit * own_compacts)
         assert finds_divergence(leader, follower) == (terms[:commit] != OWN[:commit])
+
+
+POSITIONS = {
+    "compacted, an earlier term": (2, 1, False),
+    "compacted, the same term": (2, 2, False),
+    "compacted, a later term": (2, 3, True),
+    "the last compacted, an earlier term": (3, 1, True),
+    "the last compacted": (3, 2, False),
+    "the last committed, an earlier term": (5, 3, True),
+    "the last committed": (5, 4, False),
+    "the last committed, a later term": (5, 5, True),
+    "the last committed, an unknown term": (5, 0, False),
+    "uncommitted, a term before the committed one": (6, 3, True),
+    "uncommitted, the committed term": (6, 4, False),
+    "uncommitted, a later term": (6, 7, False),
+}
+
+
+@pytest.mark.parametrize(("index", "term", "is_found"), POSITIONS.values(), ids=POSITIONS)
+def test_each_position_in_a_message_must_fit_the_committed_terms(index, term, is_found):
+    """The log is compacted up to 3, and committed up to 5."""
+    log = RaftLog(entries([4, 4, 6], 4), (3, 2))
+    for each in (
+        message(MessageType.APPEND, term=9, index=index, log_term=term),
+        message(MessageType.APPEND, term=9, entries=(*entries([1]), *entries([term], index))),
+        message(MessageType.SNAPSHOT, term=9, snapshot=Snapshot(SnapshotMetadata(ConfState((1,)), index, term))),
+    ):
+        assert contradicts(each, log, 5) is is_found
+
+
+def test_a_log_that_does_not_know_its_term_contradicts_no_leader():
+    assert not contradicts(message(MessageType.APPEND, term=9, index=3, log_term=2), RaftLog([], (3, 0)), 3)
+
+
+@pytest.mark.parametrize(
+    ("index", "is_found"),
+    [(0, False), (3, False), (4, True), (5, True), (6, False)],
+    ids=["none", "compacted", "the first", "the last committed", "uncommitted"],
+)
+def test_other_data_in_one_entry_of_the_same_term_is_found_if_it_is_committed(index, is_found):
+    """The entries of a snapshot's message only mark the changes of term, and have no data."""
+    log = RaftLog(entries([4, 4, 4], 4), (3, 4))
+    sent = tuple(each._replace(data=b"") if each.index == index else each for each in entries([4] * 4, 3))
+    assert contradicts(message(MessageType.APPEND, term=4, index=2, log_term=4, entries=sent), log, 5) is is_found
+    assert not contradicts(message(MessageType.SNAPSHOT, term=4, entries=sent), log, 5)
 
 
 def test_a_second_leader_of_one_term_is_found_by_its_data():

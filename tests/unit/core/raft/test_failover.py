@@ -9,7 +9,7 @@ from actcd.core.raft.leader_absence import Absence, absence_after
 from actcd.core.raft.messages import EntryType, MessageType
 from actcd.core.raft.open_proposals import OpenProposals
 from actcd.core.raft.role import Role, bare_entry
-from tests.unit.core.raft.nodes import acknowledge, drain, entries, follower, make_leader, message
+from tests.unit.core.raft.nodes import acknowledge, drain, entries, follower, make_leader, make_node, message
 
 
 def test_a_leader_that_is_gone_causes_a_poll_without_a_new_term():
@@ -79,6 +79,50 @@ def test_the_first_candidate_repeats_a_split_vote_once_the_voters_had_time_to_sy
         assert node.role is Role.CANDIDATE
         node.tick()
     assert node.role is Role.PRE_CANDIDATE
+
+
+@pytest.mark.parametrize(
+    ("kind", "log_term", "index", "pre_vote", "is_early"),
+    [
+        (MessageType.VOTE, 1, 1, True, True),
+        (MessageType.VOTE, 1, 3, True, False),
+        (MessageType.VOTE, 2, 1, True, False),
+        (MessageType.VOTE, 1, 1, False, False),
+        (MessageType.PRE_VOTE, 1, 1, True, False),
+    ],
+    ids=["a shorter log", "a longer log", "a shorter log of a later term", "without pre-vote", "only a poll"],
+)
+def test_a_candidate_tries_again_early_only_if_it_goes_before_a_rival(kind, log_term, index, pre_vote, is_early):
+    node = make_node([1, 1], term=2, pre_vote=pre_vote)
+    node.campaign(transferred=True)
+    drain(node)
+    node.step(message(kind, term=3, log_term=log_term, index=index))
+    drain(node)
+    for _ in range(SPLIT_VOTE_TICKS):
+        node.tick()
+    assert bool(drain(node).messages) is is_early
+
+
+@pytest.mark.parametrize("term", [1, 3])
+def test_a_pre_candidate_does_not_withdraw_for_a_poll_of_another_term(term):
+    node = follower()
+    node.report_gone(3)
+    node.step(message(MessageType.PRE_VOTE, term=term, log_term=1, index=2))
+    assert node.role is Role.PRE_CANDIDATE
+
+
+@pytest.mark.parametrize(
+    ("kind", "index", "elapsed"),
+    [(MessageType.VOTE, 1, 0), (MessageType.VOTE, 0, 5), (MessageType.PRE_VOTE, 1, 5)],
+    ids=["granted", "rejected", "a pre-vote"],
+)
+def test_only_a_granted_vote_restarts_the_election_timer(kind, index, elapsed):
+    """The voter must not depose its candidate, and a candidate that cannot win must not delay the others."""
+    node = make_node([1], term=2)
+    for _ in range(5):
+        node.tick()
+    node.step(message(kind, term=2, log_term=1, index=index))
+    assert node.election_elapsed == elapsed
 
 
 def test_a_voter_neither_polls_nor_answers_polls_while_it_syncs_its_vote():
