@@ -10,11 +10,11 @@ from actcd.actors.messages.raft import ObserveRevocations, Propose, RevocationsL
 from actcd.actors.messages.serve import ProposalsDropped
 from actcd.core.lease.lease_events import Granted, Promote, Revoked
 from actcd.core.lease.lessor import OVERDUE_S
-from actcd.core.raft.messages import MessageType
+from actcd.core.raft.messages import Entry, EntryType, MessageType
 from actcd.core.raft.role import bare_entry
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from tests.actors.lease_rig import INTERVAL_S, LONG_S, A, B, Leases, role
-from tests.actors.raft_rig import leading_three
+from tests.actors.raft_rig import leading_three, led_by_two, of_three
 from tests.unit.core.raft.nodes import message
 
 TTL_S = 10
@@ -118,3 +118,48 @@ def test_the_new_lease_can_expire(raft):
     raft.tell(RevocationsSeen(revoked_index))
     expire(raft)
     assert last_two(raft) == [b"end of A", b"end of B"]
+
+
+def test_a_proposal_is_dropped_if_one_of_its_leases_is_granted_again(raft):
+    raft.tell(Propose([(3, GRANT)], raft.asker), Propose([(1, b"checkpoints")], raft.asker, raft.node.term, [[B, A]]))
+    assert last_two(raft) == [REVOKE, GRANT]
+
+
+def test_a_leader_that_is_elected_again_forgets_the_entries_that_were_replaced(raft):
+    """Its log is shorter than before, and A is the old lease again."""
+    node, kept = raft.node, raft.node.commit
+    raft.tell(Propose([(3, GRANT), (4, b"put"), (5, b"put")], raft.asker))
+    raft.sync()
+    replacing = (Entry(3, kept + 1, EntryType.NORMAL, b""),)
+    raft.tell(Step([message(MessageType.APPEND, term=3, index=kept, log_term=2, entries=replacing)]))
+    raft.tell(Step([message(MessageType.TIMEOUT_NOW, term=3)]))
+    raft.sync()
+    raft.tell(Step([message(MessageType.VOTE_RESPONSE, term=4)]))
+    expire(raft)
+    assert last_two(raft) == [b"end of A", b"end of B"]
+    raft.tell(Step([message(MessageType.PROPOSE, entries=(bare_entry(REVOKE),))]))
+    assert raft.asker.of(RevocationsLogged) == [RevocationsLogged([(A, node.log.last)])]
+
+
+def test_a_late_observer_gets_each_unapplied_revocation_once():
+    """A change of members is no request, whichever bytes it begins with."""
+    raft = leading_three()
+    raft.tell(Propose([(9, REVOKE)], raft.asker))
+    raft.sync()
+    raft.tell(Step([message(MessageType.APPEND_RESPONSE, term=2, index=3)]))
+    assert raft.settle() == [REVOKE]
+    raft.node.propose_conf_change(REVOKE)
+    raft.tell(Propose([(1, REVOKE), (2, REVOKE)], raft.asker), ObserveRevocations(raft.asker))
+    raft.sync()
+    raft.propose(3)
+    raft.sync()
+    assert raft.asker.messages == [RevocationsLogged([(A, 5), (A, 6)])]
+
+
+def test_a_follower_reports_no_revocation():
+    raft = of_three()
+    led_by_two(raft)
+    raft.tell(ObserveRevocations(raft.asker))
+    entries = (Entry(2, 2, EntryType.NORMAL, REVOKE),)
+    raft.tell(Step([message(MessageType.APPEND, term=2, index=1, log_term=1, entries=entries)]))
+    assert (raft.node.log.last, raft.asker.messages) == (2, [])

@@ -339,7 +339,7 @@ def test_the_response_of_a_former_leader_is_dropped() -> None:
     raft.tell(ReadIndex(7, raft.asker))
     raft.tell(Step([message(MessageType.HEARTBEAT, 3, term=Term(3))]))
     name = Entry(Term(0), Index(0), EntryType.NORMAL, (FIRST_READ + 1).to_bytes(8, "big"))
-    raft.tell(Step([message(MessageType.READ_INDEX_RESPONSE, 3, term=Term(3), index=Index(1), entries=(name,))]))
+    raft.tell(Step([message(MessageType.READ_INDEX_RESPONSE, 3, term=Term(3), index=Index(2), entries=(name,))]))
     assert raft.asker.messages == []
 
 
