@@ -19,7 +19,7 @@ from actcd.core.mvcc.upkeep.hashing import HashKv
 from actcd.core.types import MemberId
 from actcd.services.http.peer_requests import decode_hash_response, decode_revision, encode_hash_request
 
-A, B, C, D = MemberId(1), MemberId(2), MemberId(3), MemberId(4)
+A, B, C, D, E = map(MemberId, range(1, 6))
 OWN = HashKv(hash=100, revision=10, compact_revision=4)
 SILENT = PeerHashError("it does not answer", for_good=False)
 
@@ -53,8 +53,23 @@ def test_a_member_that_was_not_compared_has_not_passed() -> None:
         ({B: told(7, compacted=6)}, HashKv(3, 11, 5), 11, [B]),
         ({B: told(7, compacted=5)}, HashKv(3, 11, 5), 11, []),
         ({B: told()}, OWN._replace(hash=101), 10, [A]),
+        ({B: SILENT, C: told(7)}, OWN, 10, [C]),
+        ({B: told(), C: told(current=11)}, OWN, 10, [C]),
+        ({B: told()}, HashKv(3, 10, 5), 10, []),
     ],
-    ids=["equal", "unlike", "one alarm at most", "ahead", "moved on", "compacted ahead", "compacted", "itself changed"],
+    ids=[
+        "equal",
+        "unlike",
+        "one alarm at most",
+        "ahead",
+        "moved on",
+        "compacted ahead",
+        "compacted",
+        "itself changed",
+        "after a silent one",
+        "the second is one ahead",
+        "itself compacted",
+    ],
 )
 def test_a_leaders_verdict(answers: dict[MemberId, Answer], after: HashKv, current: int, wrong: list[MemberId]) -> None:
     """Etcd's rules: no member is ahead of a confirmed leader, and equal histories have equal hashes."""
@@ -71,14 +86,33 @@ def test_a_leaders_verdict(answers: dict[MemberId, Answer], after: HashKv, curre
         ({B: told(7), C: SILENT}, [WHOLE_CLUSTER]),
         ({B: told(), C: told(7), D: SILENT}, [WHOLE_CLUSTER]),
         ({B: told(), C: told(7, compacted=9)}, []),
+        ({B: told(7), C: told(7, compacted=9)}, [WHOLE_CLUSTER]),
+        ({B: told(), C: told(), D: told(7), E: told(8)}, [D, E]),
+        ({B: told(7), C: told(7), D: told(7), E: told()}, [A, E]),
     ],
-    ids=["one", "the leader", "all three", "of two", "of two that answer", "two of four", "not comparable"],
+    ids=[
+        "one",
+        "the leader",
+        "all three",
+        "of two",
+        "of two that answer",
+        "two of four",
+        "not comparable",
+        "no quorum by another compaction",
+        "two with two hashes",
+        "two with one hash",
+    ],
 )
 def test_after_a_compaction_a_quorum_identifies_the_corrupt_member(
     answers: dict[MemberId, Answer], wrong: list[MemberId]
 ) -> None:
     """The corrupt member may be the leader. Without a quorum the alarm names no member."""
     assert [member for member, _ in compaction_verdict(A, OWN, answers).alarms] == wrong
+
+
+@pytest.mark.parametrize(("copies", "wrong"), [([A], WHOLE_CLUSTER), ([B], WHOLE_CLUSTER), ([C], C)])
+def test_a_copy_does_not_count_for_the_quorum_but_can_be_found_corrupt(copies, wrong):
+    assert [member for member, _ in compaction_verdict(A, OWN, {B: told(), C: told(7)}, copies).alarms] == [wrong]
 
 
 def test_responses_of_etcd_and_of_actcd_are_decoded() -> None:
