@@ -87,13 +87,14 @@ def test_a_new_log_is_created_atomically() -> None:
     assert replay.hard_state == HardState(Term(0), MemberId(0), Index(0))
 
 
-def test_a_new_log_is_created_in_an_empty_volume() -> None:
-    """The operator may have mounted one there, which contains lost+found."""
+@pytest.mark.parametrize("name", ["lost+found", ".snapshot"])
+def test_a_new_log_is_created_in_an_empty_volume(name: str) -> None:
+    """The operator may have mounted one there, which contains a folder of its file system."""
     fs = MemoryFileSystem()
-    fs.make_folder(FOLDER / "lost+found")
+    fs.make_folder(FOLDER / name)
     assert not exists(FOLDER, fs)
     new_log(fs).close()
-    assert fs.list(FOLDER) == [FIRST_NAME, "lost+found"]
+    assert set(fs.list(FOLDER)) == {FIRST_NAME, name}
 
 
 def test_a_new_log_removes_nothing() -> None:

@@ -18,6 +18,7 @@ from tests.unit.wal.logs import (
     note_snapshot,
     reopened,
     replace,
+    segments,
     state,
 )
 
@@ -99,3 +100,15 @@ def test_bytes_after_the_end_of_an_earlier_segment_cut_nothing():
     replace(fs, FIRST_NAME, content(fs, FIRST_NAME) + bytes(512) + b"remains")
     replay = reopened(fs)
     assert (len(replay.entries), replay.cut) == (30, None)
+
+
+def test_a_torn_end_is_cut_from_the_last_of_several_segments():
+    fs = MemoryFileSystem()
+    log = new_log(fs)
+    fill(log, 1, 30)
+    log.close()
+    _, last = segments(fs)
+    replace(fs, last, content(fs, last).rstrip(b"\0")[:-60])
+    assert reopened(fs).cut.file == last
+    replay = reopened(fs)
+    assert (len(replay.entries), replay.cut) == (29, None)
