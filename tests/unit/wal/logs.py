@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -60,8 +61,8 @@ def reopened(fs: MemoryFileSystem, index: int = 0, term: int = 0) -> Replay:
 
 def content(fs: MemoryFileSystem, name: str) -> bytes:
     """Return all bytes of a file of the log."""
-    file = fs.open(FOLDER / name)
-    return file.read_at(0, file.size())
+    with closing(fs.open(FOLDER / name)) as file:
+        return file.read_at(0, file.size())
 
 
 def replace(fs: MemoryFileSystem, name: str, data: bytes) -> None:

@@ -64,6 +64,11 @@ def test_a_value_that_only_begins_like_an_entry_does_not_hide_the_proof(value):
     assert was_synced(bytes(512) + value + frames("7 state 8"), 0, commit=2, last_index=5)
 
 
+def test_records_before_the_zeros_prove_nothing_even_if_a_snapshot_has_raised_the_last_index():
+    before = frames("3 state 4 state snapshot")
+    assert not was_synced(before + bytes(512), len(before), commit=2, last_index=1000)
+
+
 def test_a_value_with_records_that_are_not_aligned_proves_nothing():
     assert not was_synced(bytes(513) + frames("7 state 8"), 0, commit=2, last_index=5)
 

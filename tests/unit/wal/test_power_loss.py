@@ -86,7 +86,10 @@ def started(fs, _=None):
 
 
 def damaged(fs):
-    """Leave five entries and a torn one, a snapshot at 2, and a damaged one at 4. Return the torn segment."""
+    """Leave five entries and a torn one, and return their segment.
+
+    The snapshot at 2 is valid, that at 4 is damaged, and the log has no record of that at 9.
+    """
     log = new_log(fs)
     fill(log, 1, 5)
     for index in (2, 4):
@@ -97,6 +100,7 @@ def damaged(fs):
     file = fs.create(SNAP / fs.list(SNAP)[-1])
     file.fdatasync()
     file.close()
+    Snapshotter(SNAP, fs, 0).save(snapshot(9))
     replace(fs, FIRST_NAME, torn := content(fs, FIRST_NAME).rstrip(b"\0")[:-60])
     return torn
 
@@ -151,7 +155,7 @@ def test_a_start_that_fails_leaves_no_file_open():
     for changes in count():
         fs = Disk()
         damaged(fs)
-        fs.files, fs.changes_left = [], changes
+        fs.changes_left = changes
         try:
             started(fs)
         except WalFailed:

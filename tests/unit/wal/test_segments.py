@@ -6,7 +6,7 @@ import pytest
 
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem
-from actcd.wal.errors import DiskFull, WalFailed
+from actcd.wal.errors import DiskFull, SnapshotNotFound, WalFailed
 from actcd.wal.log import WriteAheadLog, exists
 from actcd.wal.recovery import recover
 from actcd.wal.segment import segment_names
@@ -119,6 +119,22 @@ def test_a_segment_is_released_when_the_next_one_begins_before_the_snapshot(befo
     assert not log.can_release(before=before)
 
 
+def test_all_released_segments_are_unlocked():
+    fs = MemoryFileSystem()
+    with_three_segments(fs, max_wals=0).release(before=22)
+    for name in segments(fs)[:2]:
+        fs.open(FOLDER / name).lock()
+
+
+def test_each_released_segment_can_be_taken_at_once():
+    fs = MemoryFileSystem()
+    log = with_three_segments(fs, max_wals=5)
+    for before, kept in [(12, [11, 21]), (22, [21])]:
+        log.release(before=before)
+        log.remove(log.take_needless())
+        assert first_indexes(fs) == kept
+
+
 def test_a_log_that_begins_at_the_snapshot_releases_nothing():
     fs = MemoryFileSystem()
     log = with_three_segments(fs, max_wals=1)
@@ -174,10 +190,12 @@ def test_a_file_that_only_resembles_a_segment_is_neither_read_nor_deleted(name):
 
 
 @pytest.mark.parametrize("name", ["0.tmp", "first.tmp.bak", "First.tmp", "lost+found.old", f"{FIRST_NAME}.broken"])
-def test_a_new_log_is_refused_beside_the_remains_of_another(name):
+def test_other_files_are_no_log_and_prevent_a_new_one(name):
     fs = MemoryFileSystem()
     fs.make_folder(FOLDER / "lost+found")
     replace(fs, name, b"remains")
     assert not exists(FOLDER, fs)
+    with pytest.raises(SnapshotNotFound):
+        open_log(fs)
     with pytest.raises(WalFailed):
         new_log(fs)
