@@ -30,7 +30,7 @@ from actcd.wal.replay import NO_HARD_STATE
 from actcd.wal.segment import expect_consecutive, segment_names
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Mapping
 
     from actcd.cli.tools.commands import Invocation
     from actcd.core.raft.messages import Entry, HardState
@@ -72,26 +72,27 @@ def records(
     for name in names:
         data = read_file(path := folder / str(name))
         reader = RecordReader(str(path), data, crc)
-        last_entry = None
+        latest: dict[int, Record] = {}  # by kind
         try:
             while (record := reader.next()) is not None:
                 yield name, record
-                last_entry = record if record.kind == ENTRY else last_entry
+                latest[record.kind] = record
                 progress("bytes", done_bytes + record.offset)
         except TornRecord as error:
             if name is not names[-1]:
                 raise
             torn(error)
         if name is names[-1]:
-            _expect_no_hole(path, data, reader.offset, last_entry, name)
+            _expect_no_hole(path, data, reader.offset, latest, name)
         crc = reader.crc
         done_bytes += len(data)
 
 
-def _expect_no_hole(path: Path, data: bytes, end: int, last_entry: Record | None, name: SegmentName) -> None:
-    with suppress(ValueError):  # the dump shows an invalid entry
-        last_index = max(name.first_index - 1, 0) if last_entry is None else decode_entry(last_entry.data).index
-        if was_synced(data, end, commit=last_index, last_index=last_index):
+def _expect_no_hole(path: Path, data: bytes, end: int, latest: Mapping[int, Record], name: SegmentName) -> None:
+    with suppress(ValueError):  # the dump shows an invalid record
+        last_index = decode_entry(latest[ENTRY].data).index if ENTRY in latest else max(name.first_index - 1, 0)
+        commit = decode_hard_state(latest[STATE].data).commit if STATE in latest else 0
+        if was_synced(data, end, commit=commit, last_index=last_index):
             raise WalHole(str(path), end, last_index + 1)
 
 
