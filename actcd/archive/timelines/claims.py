@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 LOCK: Final = "writer.json"
 STALE_S: Final = 15.0
-_ADDED: Final = re.compile(r"\d+/writers/(\d{12})\.json")
+_ADDED: Final = re.compile(r"\d+/writers/(\d{12})\.json", re.ASCII)
 _LASTING_COUNT: Final = 3
 """This many failures in a row to replace `writer.json` are a lasting refusal, such as at a limit of its versions."""
 _KEPT_COUNT: Final = 1000

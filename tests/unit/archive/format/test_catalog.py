@@ -24,6 +24,36 @@ def test_names_have_all_properties():
     assert Catalog.of([(entry.path, 99), ("lost+found/x", 1)]).newest.changes == (entry,)
 
 
+ONE = "\N{FULLWIDTH DIGIT ONE}"
+
+
+@pytest.mark.parametrize("path", [base(1, 2).path, "0001/timeline.json", "0001/writer.json"], ids=lambda it: it[5:9])
+@pytest.mark.parametrize(
+    "change",
+    [
+        pytest.param(lambda path: f"{path}.bak", id="a suffix"),
+        pytest.param(lambda path: f"{path}\n", id="a newline"),
+        pytest.param(lambda path: f"copy/{path}", id="another folder"),
+        pytest.param(str.upper, id="upper case"),
+        pytest.param(lambda path: f"0{path}", id="one more zero"),
+        pytest.param(lambda path: path[1:], id="one zero less"),
+        pytest.param(lambda path: path.replace("1", ONE, 1), id="a digit that is not ASCII"),
+    ],
+)
+def test_a_name_that_only_resembles_ours_is_ignored(path, change):
+    assert [len(Catalog.of([(each, 1)]).timelines) for each in (path, change(path))] == [1, 0]
+
+
+@pytest.mark.parametrize(("old", "new"), [("2-", "02-"), ("1-", f"{ONE}-"), ("T00", "T24"), ("base", "bases")])
+def test_a_segment_has_only_one_name(old, new):
+    assert parse(base(1, 2).path.replace(old, new)) is None
+
+
+def test_timelines_may_have_more_than_four_digits():
+    catalog = Catalog.of([(base(1, 2, timeline=10_000).path, 1), ("10001/timeline.json", 1)])
+    assert [each.number for each in catalog.timelines] == [10_000, 10_001]
+
+
 def test_the_newest_base_with_the_fewest_changes_gives_a_state():
     merged = changes(11, 30)
     catalog = Catalog([base(1, 10), changes(11, 20), merged, changes(21, 30), changes(31, 35), base(5, 25)])

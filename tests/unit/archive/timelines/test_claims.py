@@ -107,6 +107,12 @@ def test_a_writer_that_was_paused_beyond_pruning_does_not_fill_the_gap(objects, 
     assert [each.keep(1001, Progress()) for each in (first, second)] == [False, True]
 
 
+def test_a_name_with_other_digits_hides_no_claim(objects):
+    frozen(objects, "one")
+    objects.put_new("0001/writers/00000000009\N{FULLWIDTH DIGIT NINE}.json", b"")
+    assert claims.read_added_claim(objects, 1).name == "one"
+
+
 def test_a_single_denial_delays_no_renewal(objects):
     (lock,) = locks(objects, "one")
     assert takes(lock, 0)
