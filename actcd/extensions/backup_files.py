@@ -7,6 +7,7 @@ revision first.
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -37,14 +38,19 @@ def file_name(prefix: str, member: str, taken_s: float, revision: int) -> str:
 
 
 def backups_in(folder: Path, prefix: str, member: str) -> list[Backup]:
-    """Return the complete snapshots of this member in *folder*, by date."""
+    """Return the complete snapshots of this member in *folder*, by date.
+
+    Only regular files count, and only names that `file_name` returns.
+    """
     pattern = re.compile(rf"{re.escape(prefix)}-{re.escape(safe(member))}-(\d{{8}}T\d{{6}}Z)-rev(\d+)\.db")
     found = []
     for path in folder.iterdir():
         named = pattern.fullmatch(path.name)
-        if named:
-            taken = datetime.strptime(named[1], _TIME).replace(tzinfo=UTC)
-            found.append(Backup(taken.timestamp(), path, int(named[2])))
+        if named and not path.is_symlink() and path.is_file():
+            with suppress(ValueError):  # the digits are no date
+                taken_s, revision = datetime.strptime(named[1], _TIME).replace(tzinfo=UTC).timestamp(), int(named[2])
+                if path.name == file_name(prefix, member, taken_s, revision):
+                    found.append(Backup(taken_s, path, revision))
     return sorted(found)
 
 

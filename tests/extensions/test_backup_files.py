@@ -1,0 +1,36 @@
+"""Which files in a folder are backups."""
+
+import pytest
+
+from actcd.extensions.backup_files import backups_in
+
+NAME = "a.b-m.1-20231114T221320Z-rev7.db"
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(f"{NAME}.bak", id="a suffix"),
+        pytest.param(f"{NAME}\n", id="a newline"),
+        pytest.param(f"old-{NAME}", id="a longer prefix"),
+        pytest.param(NAME.replace("a.b", "a_b"), id="another prefix"),
+        pytest.param(NAME.replace("m.1", "m_1"), id="another member"),
+        pytest.param(NAME.replace("m.1", "m.11"), id="a longer member"),
+        pytest.param(NAME.replace("7.db", "8.DB"), id="upper case"),
+        pytest.param(NAME.replace(".db", "_db"), id="no extension"),
+        pytest.param(NAME.replace("rev7", "rev07"), id="a leading zero"),
+        pytest.param(NAME.replace("7", "\N{FULLWIDTH DIGIT SEVEN}"), id="a digit that is not ASCII"),
+        pytest.param(NAME.replace("1114", "1411"), id="a date that does not exist"),
+    ],
+)
+def test_a_name_that_only_resembles_ours_is_no_backup(tmp_path, name):
+    for each in (name, NAME):
+        (tmp_path / each).touch()
+    assert backups_in(tmp_path, "a.b", "m.1") == [(1_700_000_000, tmp_path / NAME, 7)]
+
+
+def test_a_folder_or_a_link_with_such_a_name_is_no_backup(tmp_path):
+    (tmp_path / NAME).touch()
+    (tmp_path / NAME.replace("7", "8")).mkdir()
+    (tmp_path / NAME.replace("7", "9")).symlink_to(NAME)
+    assert [each.revision for each in backups_in(tmp_path, "a.b", "m.1")] == [7]
