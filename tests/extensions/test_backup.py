@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import hashlib
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from pathlib import Path
+from typing import Any
 
 import pytest
 import structlog
@@ -23,9 +25,6 @@ from actcd.storage.bbolt.status import read_status
 from tests.actors.dispatcher import TestDispatcher
 from tests.support.fake_node import FakeNode
 from tests.support.fakes import FakeMailbox
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 DAY_S = 86_400.0
 
@@ -198,6 +197,27 @@ def test_only_the_members_own_old_backups_are_removed(make: Make, tmp_path: Path
     assert set(others) <= set(house.names())
     assert len(left) == 2
     assert own[2] in left
+
+
+def test_an_old_backup_that_cannot_be_removed_neither_keeps_others_nor_shortens_the_interval(
+    make, tmp_path, snapshot, monkeypatch
+):
+    def unlink_others(path, **options):
+        if path == stuck:
+            raise PermissionError(errno.EPERM, "Operation not permitted", str(path))
+        unlink(path, **options)
+
+    house = make(tmp_path / "backups", keep_count=1)
+    stuck, other = (house.folder / file_name("snapshot", "m1", day * DAY_S, 1) for day in (1, 2))
+    stuck.touch()
+    other.touch()
+    unlink = Path.unlink
+    monkeypatch.setattr(Path, "unlink", unlink_others)
+    house.lead()
+    house.send(snapshot)
+    house.pass_time(599.0)
+    assert (len(house.streams), stuck.exists(), other.exists()) == (1, True, False)
+    assert [stuck.name in each["error"] for each in house.dispatcher.log.entries if "error" in each] == [True]
 
 
 def test_expendable_backups() -> None:
