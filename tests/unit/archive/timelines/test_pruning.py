@@ -88,6 +88,24 @@ def test_an_idle_store_keeps_its_intact_base_if_a_later_one_of_the_same_revision
     assert left(objects, bases) == [0, 1, 2, 4]
 
 
+def test_a_base_is_replaced_by_the_next_one_by_revision_although_a_later_one_has_an_earlier_time(objects):
+    bases, _ = archive(objects, (71, 70, 95))
+    damage(objects, bases[1])
+    pruned(objects, DAILY)
+    assert left(objects, bases) == [0, 1, 2]
+
+
+def test_of_two_bases_of_one_moment_the_intact_one_stays(objects):
+    source = Source(objects)
+    source.write((b"a", b"1"))
+    bases = [source.save(time_ms=NOW_MS - 71 * HOUR_MS)]
+    source.compact(2)
+    bases += [source.save(time_ms=NOW_MS - age_h * HOUR_MS) for age_h in (71, 47)]
+    damage(objects, bases[1])
+    pruned(objects, DAILY)
+    assert left(objects, bases) == [0, 1, 2]
+
+
 def test_a_base_with_the_content_of_another_one_replaces_nothing(objects):
     bases, _ = archive(objects, (71, 47))
     objects.put(bases[1].path, objects.get(bases[0].path))

@@ -10,7 +10,18 @@ from obstore.store import MemoryStore
 from actcd.archive.buckets.objects import Bucket, Folder
 from actcd.archive.errors import NoSuchObject, ObjectsError
 from actcd.archive.format.catalog import BASE, CHANGES, Entry, Timeline
-from actcd.archive.format.layout import ClockJump, LateChanges, Lease
+from actcd.archive.format.digests import digests_of
+from actcd.archive.format.layout import (
+    AuthMark,
+    AuthVersion,
+    Checkpoint,
+    ClockJump,
+    Compaction,
+    LateChanges,
+    Lease,
+    Position,
+    Stamp,
+)
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.archive.timelines.identity import Refused, ensure_archive, read_identity
 from actcd.archive.timelines.upkeep import (
@@ -55,6 +66,36 @@ def test_large_segments_and_gaps_are_not_merged():
     assert merges(Timeline(1, entries), HOUR_MS) == [entries[1:3]]
 
 
+@pytest.mark.parametrize(
+    ("second", "is_merged"),
+    [
+        pytest.param(changes(2, MERGED_REVISIONS_MAX), True, id="the most revisions"),
+        pytest.param(changes(2, MERGED_REVISIONS_MAX + 1), False, id="one revision more"),
+        pytest.param(changes(2, 2, size_bytes=MERGED_SIZE_BYTES_MAX - 1000), True, id="the most bytes"),
+        pytest.param(changes(2, 2, size_bytes=MERGED_SIZE_BYTES_MAX - 999), False, id="one byte more"),
+        pytest.param(changes(2, 2, HOUR_MS - 1), True, id="the end of the hour"),
+        pytest.param(changes(2, 2, HOUR_MS), False, id="the next hour"),
+    ],
+)
+def test_two_segments_are_merged_up_to_each_limit(second, is_merged):
+    entries = [changes(1, 1), second]
+    assert merges(Timeline(1, entries), 2 * HOUR_MS) == [entries] * is_merged
+
+
+def test_a_segment_with_a_later_time_does_not_stop_the_merges_after_it():
+    entries = [changes(1, 1, HOUR_MS), changes(2, 2), changes(3, 3)]
+    assert merges(Timeline(1, entries), HOUR_MS) == [entries[1:]]
+
+
+@pytest.mark.parametrize(
+    ("other", "is_superseded"),
+    [(changes(2, 3), True), (changes(3, 4), True), (changes(2, 4, 1), True), (changes(3, 5), False)],
+    ids=["its start", "its end", "a later copy", "one revision beyond"],
+)
+def test_a_segment_supersedes_only_those_whose_revisions_it_contains(other, is_superseded):
+    assert superseded(Timeline(1, [changes(2, 4), other])) == ({other: changes(2, 4)} if is_superseded else {})
+
+
 def test_small_segments_are_merged_only_up_to_a_number_of_revisions():
     half = MERGED_REVISIONS_MAX // 2
     entries = [changes(number * half + 1, (number + 1) * half) for number in range(5)]
@@ -83,34 +124,51 @@ def test_merges_end_with_few_segments_and_the_same_revisions(steps):
 
 
 def test_a_merged_segment_has_everything():
-    parts = []
-    for revision in (2, 3, 4):
+    """The clock of the second writer is behind, so its first revision gets the time of the one before."""
+    parts, times_ms = [], {2: 2000, 3: 3000, 4: 2500, 5: 5000}
+    marks = tuple(AuthMark(revision, 1000, AuthVersion(revision, True)) for revision in (1, 4))
+    for revision in (2, 4):
         out = io.BytesIO()
         writer = SegmentWriter(out.write, compact_revision=0, first_revision=revision)
-        writer.add(revision, 0, True, encode_key_only(b"k%d" % revision))
-        writer.add_time(revision, 1000 * revision)
-        writer.add_lease(Lease(revision, 60))
-        writer.add_late(LateChanges(revision, revision, 5))
-        writer.add_clock_jump(ClockJump(revision, 2000))
+        writer.stamp = Stamp(7, Position(revision, revision), (marks[0], marks[revision // 3]), 2 * (revision == 2))
+        writer.add_digests({revision - 1: 11})
+        for each in (revision, revision + 1):
+            writer.add(each, 0, True, encode_key_only(b"k%d" % each))
+            writer.add_time(each, times_ms[each])
+            writer.add_lease(Lease(each, 60))
+            writer.add_late(LateChanges(each, each, 5))
+            writer.add_clock_jump(ClockJump(each, 2000))
+            writer.add_compaction(Compaction(each, 1))
+            writer.add_checkpoint(Checkpoint(each, 1, 9))
         writer.finish()
         parts.append(segment_in(out.getvalue()))
     out = io.BytesIO()
     merge(parts, out.write)
     whole = segment_in(out.getvalue())
-    assert [row.revision for row in whole.rows()] == [2, 3, 4]
-    assert whole.times == [(2, 2000), (3, 3000), (4, 4000)]
-    assert [each.id for each in whole.leases] == [2, 3, 4]
-    assert len(whole.late) == len(whole.clock_jumps) == 3
+    assert [row.revision for row in whole.rows()] == [2, 3, 4, 5]
+    assert (whole.first_revision, whole.last_revision, whole.compact_revision) == (2, 5, 0)
+    assert whole.times == [(2, 2000), (3, 3000), (5, 5000)]
+    assert [each.id for each in whole.leases] == [2, 3, 4, 5]
+    assert len(whole.late) == len(whole.clock_jumps) == len(whole.compactions) == len(whole.checkpoints) == 4
+    assert whole.stamp == Stamp(7, Position(4, 4), marks, lacks_ttls_until=2)
+    assert whole.digests(0, 5) == {1: 11, **digests_of(whole.rows())}
 
 
-def test_a_base_follows_an_old_one_or_many_changes():
-    base = Entry(1, 10, 1000, 1, BASE, 5000)
-    assert base_reason(Timeline(1, [base]), 10_000_000, 60) == ""
-    assert "old" in base_reason(Timeline(1, [base]), 25 * HOUR_MS, 60), "an idle store gets one each day"
-    assert base_reason(Timeline(1, [base, changes(11, 12)]), 60_999, 60) == ""
-    assert "old" in base_reason(Timeline(1, [base, changes(11, 12)]), 61_000, 60)
-    many = changes(11, 12, size_bytes=GROWTH_BYTES_MIN + 5001)
-    assert "many" in base_reason(Timeline(1, [base, many]), 2000, 60)
+@pytest.mark.parametrize(
+    ("others", "age_ms", "reason"),
+    [
+        pytest.param([changes(9, 10)], 24 * HOUR_MS - 1, "", id="idle for less than a day"),
+        pytest.param([], 24 * HOUR_MS, "old", id="idle for a day"),
+        pytest.param([Entry(1, 10, 2000, 1, BASE)], 24 * HOUR_MS, "", id="idle, with a later base"),
+        pytest.param([changes(10, 11)], 59_999, "", id="changed within the interval"),
+        pytest.param([changes(10, 11)], 60_000, "old", id="changed, at the end of the interval"),
+        pytest.param([changes(11, 12, size_bytes=GROWTH_BYTES_MIN + 5000)], 0, "", id="grown up to the limit"),
+        pytest.param([changes(11, 12, size_bytes=GROWTH_BYTES_MIN + 4001), changes(13, 13)], 0, "many", id="beyond it"),
+    ],
+)
+def test_a_base_follows_an_old_one_or_many_changes(others, age_ms, reason):
+    found = base_reason(Timeline(1, [Entry(1, 10, 1000, 1, BASE, 5000), *others]), 1000 + age_ms, 60)
+    assert reason in found if reason else not found
 
 
 @pytest.fixture
