@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import hashlib
+import io
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -159,16 +160,64 @@ def test_an_invalid_backup_is_removed_and_retried(make: Make, tmp_path: Path, sn
     """An invalid file that looks like a backup is worse than none."""
     house = make(tmp_path / "backups")
     house.lead()
+    house.pass_time(1.0)
     flipped = bytearray(snapshot)
     flipped[5000] ^= 1
     content = {"cut": snapshot[:-600], "flipped": bytes(flipped), "refused": b""}[damage]
     house.send(content, end=Status(Code.UNAVAILABLE, "no") if damage == "refused" else OK)
     assert house.names() == []
     assert [entry["log_level"] for entry in house.dispatcher.log.entries] == ["error"]
-    house.pass_time(RETRY_S)
+    house.pass_time(RETRY_S - 1)
+    house.lead()
+    assert len(house.streams) == 1
+    house.pass_time(1.0)
     assert len(house.streams) == 2
     house.send(snapshot)
     assert len(house.names()) == 1
+
+
+def refuse(*_):
+    raise OSError(errno.EIO, "Input/output error")
+
+
+class Unwritable(io.BytesIO):
+    write = refuse
+
+
+@pytest.mark.parametrize(
+    ("name", "replacement"),
+    [
+        pytest.param("actcd.extensions.backup.create_file", refuse, id="creation"),
+        pytest.param("actcd.extensions.backup.create_file", lambda _: Unwritable(), id="a write"),
+        pytest.param("actcd.files.streams.full_sync", refuse, id="the sync of the file"),
+        pytest.param("os.replace", refuse, id="the rename"),
+        pytest.param("actcd.files.datasync.sync_path", refuse, id="the sync of the folder"),
+    ],
+)
+def test_an_old_backup_stays_until_a_new_one_is_durable(make, tmp_path, snapshot, monkeypatch, name, replacement):
+    house = make(tmp_path / "backups", keep_count=1)
+    (old := house.folder / file_name("snapshot", "m1", 0, 1)).touch()
+    with monkeypatch.context() as patch:
+        patch.setattr(name, replacement)
+        house.lead()
+        if house.streams:
+            house.send(snapshot)
+    assert old.exists()
+    assert ["Input/output" in each["error"] for each in house.dispatcher.log.entries] == [True]
+    house.pass_time(RETRY_S)
+    house.send(snapshot)
+    assert (old.exists(), len(house.names())) == (False, 1)
+
+
+def test_a_backup_replaces_no_files_with_the_same_date(make, tmp_path, snapshot):
+    """The clock was set back. The new one sorts after them, and a partial file does not stop it."""
+    house = make(tmp_path / "backups")
+    earlier = [file_name("snapshot", "m1", house.dispatcher.clock.wall_s() + late_s, 3) for late_s in (0, 1)]
+    for name in (*earlier, "snapshot-m1.part"):
+        (house.folder / name).touch()
+    house.lead()
+    house.send(snapshot)
+    assert [(house.folder / name).read_bytes() for name in house.names()] == [b"", b"", snapshot]
 
 
 def test_a_stop_removes_a_partial_backup(make: Make, tmp_path: Path, snapshot: bytes) -> None:
@@ -226,6 +275,8 @@ def test_expendable_backups() -> None:
     assert expendable(names, newest, 0, 0, DAY_S) == []
     assert expendable(names, newest, 2, 0, DAY_S) == names[:4]
     assert expendable(names, newest, 0, 2.5, DAY_S) == names[:3]
+    assert expendable(names, newest, 0, 3, DAY_S) == names[:2], "exactly three days are not older"
+    assert expendable(names, newest._replace(taken_s=5 * DAY_S + 1), 0, 3, DAY_S) == names[:3]
     assert expendable(names, newest, 4, 3.5, DAY_S) == names[:2]
     assert expendable(names, newest, 1, 0.5, DAY_S) == names
     assert expendable([], newest, 1, 1, DAY_S) == []
@@ -313,7 +364,11 @@ def test_names_are_safe_and_are_found_again(tmp_path: Path) -> None:
         {"folder": ""},
         {"folder": "f", "every_s": 0.5},
         {"folder": "f", "keep_count": -1},
+        {"folder": "f", "keep_days": -0.5},
         {"folder": "f", "prefix": "a/b"},
+        {"folder": "f", "prefix": "a-b"},
+        {"folder": "f", "prefix": ".a"},
+        {"folder": "f", "prefix": ""},
     ],
 )
 def test_invalid_options_are_rejected(options: dict[str, Any]) -> None:
@@ -322,8 +377,13 @@ def test_invalid_options_are_rejected(options: dict[str, Any]) -> None:
         BackupOptions(**options)
 
 
+def test_the_lowest_values_of_the_options_are_accepted():
+    assert BackupOptions("f", every_s=1, keep_count=0, keep_days=0).every_s == 1
+
+
 def test_the_names_of_new_folders_are_synced(make, tmp_path, monkeypatch):
     synced = []
     monkeypatch.setattr("actcd.files.datasync.sync_path", synced.append)
     make(tmp_path / "new" / "backups")
     assert synced == [tmp_path, tmp_path / "new"]
+    assert (tmp_path / "new" / "backups").stat().st_mode & 0o700 == 0o700

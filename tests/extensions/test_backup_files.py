@@ -1,8 +1,8 @@
-"""Which files in a folder are backups."""
+"""Which files in a folder are backups, and what follows from their dates."""
 
 import pytest
 
-from actcd.extensions.backup_files import backups_in
+from actcd.extensions.backup_files import Backup, backups_in, due_in_s, expendable
 
 NAME = "a.b-m.1-20231114T221320Z-rev7.db"
 
@@ -34,3 +34,14 @@ def test_a_folder_or_a_link_with_such_a_name_is_no_backup(tmp_path):
     (tmp_path / NAME.replace("7", "8")).mkdir()
     (tmp_path / NAME.replace("7", "9")).symlink_to(NAME)
     assert [each.revision for each in backups_in(tmp_path, "a.b", "m.1")] == [7]
+
+
+@pytest.mark.parametrize(("times_s", "due_s"), [([], 0), ([100, 900], 500), ([400], 0), ([1000], 600), ([1001], 0)])
+def test_a_backup_is_due_an_interval_after_the_last_one_that_is_not_in_the_future(times_s, due_s):
+    assert due_in_s([Backup(taken_s, None) for taken_s in times_s], 1000, 600) == due_s
+
+
+@pytest.mark.parametrize(("taken_s", "removed_s"), [(1000, 900), (1001, 1001)])
+def test_among_equal_revisions_a_date_after_the_newest_is_the_oldest(taken_s, removed_s):
+    earlier = [Backup(900, None, 5), Backup(taken_s, None, 5)]
+    assert expendable(earlier, Backup(1000, None, 5), 2, 0, 600) == [Backup(removed_s, None, 5)]
