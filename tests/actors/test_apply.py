@@ -651,6 +651,19 @@ def test_a_member_that_catches_up_raises_no_alarm_for_space_that_was_freed_later
     assert len(machine.of(Propose)) == raises_alarm
 
 
+def test_the_alarm_is_raised_if_the_store_is_still_as_large_as_after_the_first_excess():
+    machine, _ = overwritten(5000)
+    machine.log = Log(OWNER, first=11)
+    machine.apply(machine.log.put(b"b", bytes(5000)))
+    for _ in range(2):  # each excess has its own round
+        confirm_read(machine, 12)
+    machine.apply(machine.log.request(compaction=CompactionRequest(revision=3))[0])
+    for _ in range(5):
+        machine.dispatcher.later.advance(PAUSE_S)
+        machine.tell(Tick(0.0))
+    assert len(machine.of(Propose)) == 1
+
+
 def test_a_lost_read_for_the_alarm_is_repeated():
     machine, _ = overwritten(5000)
     machine.tell(Tick(machine.dispatcher.clock.now_s + 2 * ROUND_RETRY_S))
