@@ -93,8 +93,10 @@ def test_a_reopened_store_has_the_same_size(change, tmp_path, monkeypatch):
     with closing(open_leveldb(tmp_path / "db", durable=False)) as backend:
         applier = make_applier(backend)
         fill(applier, Log())
-        compact(applier)
-        applier.store.flush()
+        applier.store.begin_compaction(applier.store.revision)
+        while applier.store.compaction.running:  # each write adds to the garbage of a file
+            applier.store.compaction_step(1)
+            applier.store.flush()
         change(backend, tmp_path)
         size_bytes = recount(backend)
     with closing(open_leveldb(tmp_path / "db", durable=False)) as backend:
@@ -104,6 +106,8 @@ def test_a_reopened_store_has_the_same_size(change, tmp_path, monkeypatch):
 def test_records_of_the_first_layout_count_until_they_are_compacted(tmp_path):
     """That layout has its records in LevelDB's rows, as a store in memory has."""
     entries, old = Log(), make_applier()
+    puts = [{"request_put": {"key": b"%d" % number}} for number in range(20)]
+    old.apply([entries.request(txn={"success": puts})[0] for _ in range(2)], Term(1))
     fill(old, entries)
     old.store.flush()
     open_leveldb(tmp_path, durable=False).close()
@@ -116,7 +120,7 @@ def test_records_of_the_first_layout_count_until_they_are_compacted(tmp_path):
         for _ in range(2):
             applier.apply([entries.put(b"0")], Term(1))
             applier.store.flush()
-        missing = [(2, 9), (applier.store.revision, 9)]
+        missing = [(2, 99), (applier.store.revision, 99)]
         assert [backend.record_bytes(record_key(*place)) for place in missing] == [0, 0]
         assert not backend.log.reader.garbage_of(missing)
         compact(applier)

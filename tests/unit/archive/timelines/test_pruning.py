@@ -60,10 +60,13 @@ def damage(objects, entry):
         pytest.param(LAST_ONLY, [2, 3], [1, 2, 3], [2, 3], id="the two newest"),
         pytest.param(LAST_ONLY, [0, 1, 2, 3], [0, 1, 2, 3], [0, 1, 2, 3], id="all"),
         pytest.param(DAILY, [1], [0, 1, 3], [], id="the last of an earlier day"),
+        pytest.param(DAILY._replace(daily=70.5 / 24), [1], [1, 3], [], id="the same, after an expired one"),
         pytest.param(DAILY, [1, 3], [0, 1, 2, 3], [3], id="the last of each day"),
     ],
 )
-def test_a_damaged_base_stays_and_so_does_the_intact_one_before_it(objects, policy, damaged, bases_left, changes_left):
+def test_a_damaged_base_stays_and_the_policy_chooses_among_the_others(
+    objects, policy, damaged, bases_left, changes_left
+):
     bases, changes = archive(objects)
     for at in damaged:
         damage(objects, bases[at])
@@ -100,7 +103,9 @@ def test_of_two_bases_of_one_moment_the_intact_one_stays(objects):
     source.write((b"a", b"1"))
     bases = [source.save(time_ms=NOW_MS - 71 * HOUR_MS)]
     source.compact(2)
-    bases += [source.save(time_ms=NOW_MS - age_h * HOUR_MS) for age_h in (71, 47)]
+    bases.append(source.save(time_ms=bases[0].time_ms))
+    source.save(source.write((b"a", b"2")))
+    bases.append(source.save(time_ms=NOW_MS - 47 * HOUR_MS))
     damage(objects, bases[1])
     pruned(objects, DAILY)
     assert left(objects, bases) == [0, 1, 2]
