@@ -172,19 +172,16 @@ class BackupActor(ExtensionActor):
             try:
                 delete_in_pieces(backup.path, missing_ok=True)
             except OSError as error:  # the new backup is complete, and early retries would only fill the folder
-                self._log_failure(f"an old backup cannot be removed: {error}", options.every_s)
+                self.node.logger.error("cannot remove an old backup", file=backup.path.name, error=str(error))  # noqa: TRY400 - no traceback wanted
             else:
                 self.node.logger.info("removed an old backup", file=backup.path.name)
 
     def _fail(self, reason: str) -> None:
         wait_s = min(self._options.every_s, RETRY_S)
-        self._log_failure(reason, wait_s)
+        self.node.logger.error("a backup failed", error=reason, wait_s=wait_s)
         self._drop()
         self._due_s = self.node.clock.monotonic_s() + wait_s
         self._wait()
-
-    def _log_failure(self, reason: str, wait_s: float) -> None:
-        self.node.logger.error("a backup failed", error=reason, wait_s=wait_s)
 
     def _drop(self) -> None:
         if self._stream:

@@ -37,6 +37,7 @@ MESSAGES: Final = {
     "auto-compaction-failed": "failed auto compaction; it is tried again at the next interval",
     "auto-compaction-spared": "automatic compaction spares this cluster's history",
     "backup-failed": "a backup failed",
+    "backup-not-removed": "cannot remove an old backup",
     "call-crashed": "a call or connection failed because of a bug; the others go on",
     "certificate-expired": ("the generated certificate has expired; remove it and its key to generate a new one"),
     "certificate-generated": "automatically generate certificates",

@@ -2,7 +2,6 @@
 
 from contextlib import closing
 
-import plyvel
 import pytest
 
 from actcd.core.mvcc.backend import MemoryBackend
@@ -10,6 +9,7 @@ from actcd.core.mvcc.data_size import size_of_record
 from actcd.core.mvcc.key_encoding import Bucket, record_key
 from actcd.core.mvcc.store import Store
 from actcd.core.types import Term
+from actcd.storage import plyvel
 from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.received_snapshot import replace_store
