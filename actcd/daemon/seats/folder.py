@@ -247,8 +247,13 @@ class SeatFolder:
 
 def _move_data(source: SeatFolder, target: SeatFolder) -> None:
     """Move the log first: a store without a log is refused, but a log without a store would be replayed."""
+    for folder in (target.wal, target.snap):
+        folder.mkdir(mode=DIRECTORY_MODE, parents=True, exist_ok=True)
+    # Before the moves, because a power loss that takes a new folder's name also takes the files in it.
+    for folder in (target.member, target.path, target.path.parent, source.path):
+        with suppress(PermissionError):  # the parent of a data directory may not be readable
+            sync_path(folder)
     for old, new in ((source.wal, target.wal), (source.snap, target.snap)):
-        new.mkdir(mode=DIRECTORY_MODE, parents=True, exist_ok=True)
         # Oldest first: a log without its beginning is refused, but one without its end would be used.
         for path in files_in(old, "*"):
             if path.name not in VOLUME_NAMES:
@@ -256,9 +261,6 @@ def _move_data(source: SeatFolder, target: SeatFolder) -> None:
     for name in ("db", *_NOTES):
         if exists(source.member / name):
             _move(source.member / name, target.member / name)
-    for folder in (target.member, target.path, target.path.parent, source.path):
-        with suppress(PermissionError):  # the parent of a data directory may not be readable
-            sync_path(folder)
 
 
 def _move(old: Path, new: Path) -> None:
