@@ -5,12 +5,11 @@ import pytest
 from actcd.core.seats.listed import Seat
 from actcd.core.seats.own_step import MoveAside
 from actcd.core.seats.recovery import plan_recovery
-from actcd.core.seats.report import LogPosition, NoReport, State
+from actcd.core.seats.report import LogPosition, State
 from actcd.core.seats.survey import Survey
-from tests.unit.core.seats.scene import CLUSTER, SILENT, Scene, seat
+from tests.unit.core.seats.scene import CLUSTER, NO_LIST, SILENT, Scene, seat
 
 MOVED = Seat("a", "http://elsewhere:2380")
-NO_LIST = NoReport("it runs without the list", has_no_list=True)
 
 
 def survey_of(own_seat, answer):
