@@ -2,6 +2,7 @@
 
 import errno
 import os
+import stat
 from pathlib import Path
 
 import pytest
@@ -82,3 +83,106 @@ def test_a_power_loss_at_any_step_of_a_move_loses_no_data(folder, tmp_path, monk
     disk = Disk(tmp_path, fill(folder, "old"), monkeypatch)
     member = folder.move_aside(0.0).relative_to(tmp_path) / "member"
     assert disk.durable() == {member / name: f"old {name}" for name in DATA}
+
+
+def test_a_power_loss_after_the_offer_of_new_data_loses_neither_that_nor_the_old(folder, tmp_path, monkeypatch):
+    new = SeatFolder(folder.path / "work")
+    old_texts, new_texts = fill(folder, "old"), fill(new, "new")
+    disk = Disk(tmp_path, old_texts | new_texts, monkeypatch)
+    folder.offer(new)
+    assert Path("data/recovered/member/db/CURRENT") in disk.durable()
+    aside = folder.install_recovered(0.0)
+    assert (texts(aside), texts(*folder.data_folders)) == (old_texts, new_texts)
+
+
+def test_an_interrupted_move_leaves_no_seat_that_looks_empty_or_complete(folder, monkeypatch):
+    """The oldest segment leaves first, the store after the log, and the mark of damage last."""
+    order, left, rename = (*DATA, "damaged"), [], os.rename
+    fill(folder, "old", order)
+
+    def renaming(old, new):
+        left.append(texts(*folder.data_folders))
+        rename(old, new)
+
+    monkeypatch.setattr(os, "rename", renaming)
+    folder.move_aside(0.0)
+    assert {*map(frozenset, left)} == {frozenset(f"old {it}" for it in order[at:]) for at in range(len(order))}
+
+
+def test_a_move_replaces_the_part_of_an_interrupted_copy_and_keeps_the_times(folder):
+    old, aside = fill(folder, "old"), SeatFolder(folder.next_aside(0.0))
+    fill(aside, "a part of", DATA[:1])
+    os.utime(folder.wal / "0.wal", (5, 5))
+    folder.move_aside(0.0, aside.path.name)
+    assert (texts(aside.path), (aside.wal / "0.wal").stat().st_mtime) == (old, 5)
+
+
+def test_a_rename_that_fails_ends_the_move(tmp_path, monkeypatch):
+    old = fill(folder := SeatFolder(tmp_path), "old")
+
+    def failing(*_paths):
+        raise OSError(errno.EIO, "a failing disk")
+
+    monkeypatch.setattr(os, "rename", failing)
+    with pytest.raises(OSError, match="a failing disk"):
+        folder.move_aside(0.0)
+    assert texts(folder.member) == old
+
+
+def test_the_reserve_is_deleted_before_a_move_needs_space_for_folders(tmp_path, monkeypatch):
+    fill(folder := SeatFolder(tmp_path), "old", (*DATA, "reserve"))
+    mkdir = os.mkdir
+
+    def on_a_full_disk(*arguments):
+        if (folder.member / "reserve").exists():
+            raise OSError(errno.ENOSPC, "no space")
+        mkdir(*arguments)
+
+    monkeypatch.setattr(os, "mkdir", on_a_full_disk)
+    assert stat.S_IMODE(folder.move_aside(0.0).stat().st_mode) == 0o700
+
+
+def test_each_move_gets_a_new_folder_that_is_named_by_the_time(tmp_path):
+    folder = SeatFolder(tmp_path)
+    moved = [(fill(folder, number, DATA[:1]), folder.move_aside(86_461.0)) for number in range(3)]
+    assert [aside.name for _, aside in moved] == ["19700102T000101Z", "19700102T000101Z-1", "19700102T000101Z-2"]
+    assert all(texts(aside) == old for old, aside in moved)
+
+
+NOTES = ("damaged", "superseded", "restored", "former", "replaced", "cluster", "source")
+FOREIGN = (
+    *("db.bak/CURRENT", "snap2/1.snap", "damaged.bak", "cluster2", "reserve.old", "seat", "wal/lost+found/1"),
+    *("wal/.snapshot/1", "../member.bak/db/CURRENT", "../recovered.bak/1", "../recovering2/1", "../aside/mine/1"),
+)
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_the_log_snapshots_store_and_notes_move_aside_and_other_files_stay(tmp_path, is_replaced):
+    folder = SeatFolder(tmp_path)
+    ours = fill(folder, "old", (*DATA, *NOTES, "wal/0.wal.broken", "wal/0.tmp", "wal/lost+found2", "snap/1.snap.db"))
+    foreign = fill(folder, "foreign", FOREIGN)
+    if is_replaced:
+        with folder.staging() as new:
+            fill(new, "new")
+            folder.offer(new)
+    aside = folder.install_recovered(0.0) if is_replaced else folder.move_aside(0.0)
+    assert texts(aside) == ours
+    assert {(folder.member / name).read_text() for name in FOREIGN} == foreign
+
+
+@pytest.mark.parametrize(
+    ("names", "is_moved"),
+    [(["wal/0.wal"], True), (["db/CURRENT"], True), (["snap/1.snap"], True), (["snap/1.snap.db"], False), ([], False)],
+)
+def test_new_data_moves_any_part_of_the_old_aside_and_keeps_none_of_its_notes(tmp_path, names, is_moved):
+    fill(folder := SeatFolder(tmp_path), "old", (*names, *NOTES))
+    fill(SeatFolder(folder.recovered), "new")
+    assert (folder.install_recovered(0.0) is not None) == is_moved
+    assert not any((folder.member / name).exists() for name in NOTES)
+
+
+def test_the_remains_of_a_finished_installation_replace_nothing(tmp_path):
+    new = fill(folder := SeatFolder(tmp_path), "new", (*DATA, "former"))
+    SeatFolder(folder.recovered).wal.mkdir(parents=True)
+    assert folder.install_recovered(0.0) is None
+    assert (texts(folder.member), folder.recovered.exists()) == (new, False)
