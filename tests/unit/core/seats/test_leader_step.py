@@ -105,6 +105,13 @@ def test_only_an_empty_seat_joins_and_only_one_at_a_time(scene, step):
     assert is_step(settled(scene), step)
 
 
+def test_writes_since_the_round_before_hold_up_no_change():
+    scene = GROWING.given()
+    scene.lead()
+    scene.change("a", log=LOG._replace(last=20, commit=20, applied=20))
+    assert is_step(scene.lead(), "Add d")
+
+
 def test_a_seat_joins_as_a_learner_with_its_future_id():
     assert settled(GROWING) == Add(member("d", id=GROWING.answers["d"].id, is_learner=True))
 
@@ -145,6 +152,7 @@ def test_a_learner_is_promoted_if_it_keeps_up_and_makes_way_if_it_is_silent(scen
         "silent, and its successor is empty": (REPLACING.where("c", SILENT), "Remove c"),
         "silent, but connected": (REPLACING.where("c", SILENT).given(connected={C}), "Add d"),
         "silent, and another is connected": (REPLACING.where("c", SILENT).given(connected={B}), "Remove c"),
+        "silent, beside two learners": (Scene("abde", "abc", "de").where("c", SILENT), "Remove c"),
         "the leader, and another": (Scene("bcd", "abcde"), "Remove e"),
         "the leader alone": (Scene("bcd", "abcd"), "Transfer b"),
         "the rest is a bare majority": (Scene("abc", "abcde").where("de", log=BEHIND), "Remove d"),
@@ -169,6 +177,8 @@ def test_an_unlisted_member_is_removed_when_the_list_has_lasted(for_s, step):
         "another address": (storing(Scene(), c=OLD), "Move c"),
         "a second address": (storing(Scene(), c=(seat("c").url, *OLD)), "Move c"),
         "silent": (storing(Scene(), c=OLD).where("c", SILENT), "Wait healthy members"),
+        "a learner": (storing(LEARNING, d=OLD), "Move d"),
+        "beside a silent unlisted learner": (storing(Scene("abc", "abc", "d"), c=OLD).where("d", SILENT), "Remove d"),
         "another member still has the address": (storing(Scene(), b=OLD, c=(seat("b").url,)), "Move c"),
     },
 )

@@ -44,7 +44,6 @@ def test_a_learner_is_silent_since_its_last_report(rounds, silent_s):
 
 @cases(("applied", "is_steady"), {"all that was committed": (20, True), "one entry less": (19, False)})
 def test_a_learner_is_steady_only_with_the_commits_from_the_time_when_it_became_healthy(applied, is_steady):
-    """It is healthy with the commits of the round before, which are fewer."""
     written = SAME.where("a", log=LOG._replace(commit=20, applied=20))
     later = SAME.where("d", log=LOG._replace(applied=applied))
     memory = after((99.0, SAME.where("d", SILENT)), (100.0, written), (101.0, later), (100.0 + STEADY_S, later))
@@ -67,7 +66,7 @@ def test_a_learner_is_steady_only_with_the_commits_from_the_time_when_it_became_
 def test_hashes_expire_and_end_with_a_change_of_the_term_or_the_members(hashes, is_complete, later, is_kept):
     memory = after((100.0, SAME))
     memory.keep_hashes(hashes, 102.0, is_complete=is_complete)
-    assert after(later, memory=memory).hashes == (hashes if is_kept else None)
+    assert after(later, later, memory=memory).hashes == (hashes if is_kept else None)
 
 
 @cases(

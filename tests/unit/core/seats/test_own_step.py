@@ -93,6 +93,10 @@ def test_a_seat_that_joins_takes_over_the_history_of_the_cluster():
             "Wait a majority",
         ),
         "it has no log, and all others are empty": (FOUNDED.emptied("bc").where("a", log=LogPosition()), "MoveAside"),
+        "it has data, but no log": (
+            FOUNDED.emptied("bc").where("a", is_blank=False, log=LogPosition()),
+            "Wait a majority",
+        ),
         "it has no log, and one other is silent": (
             FOUNDED.emptied("b").where("c", SILENT).where("a", log=LogPosition()),
             "Wait a majority",
@@ -117,12 +121,14 @@ FORCED = Scene().where("a", members=members("a"), removed=(B, C))
     {
         "the leader has most seats": (FORCED.where("a", members=members("ac")), "Become removed"),
         "the leader has half of them": (Scene("abcd").where("a", members=members("ad"), removed=(B,)), "nothing"),
+        "the leader lists only itself": (FORCED.where("a", listed=(seat("a"),)), "nothing"),
         "its other voter is not listed": (FORCED.where("a", members=members("ax")), "nothing"),
         "its other member is a learner": (FORCED.where("a", members=members("a", "c")), "nothing"),
         "a second voter agrees": (FORCED.where("c", removed=(B,)), "Become removed"),
         "a second voter knows another removal": (FORCED.where("c", removed=(A,)), "nothing"),
         "a second voter is emptied": (FORCED.emptied("c"), "Become removed"),
         "a second voter is silent": (FORCED.where("c", SILENT), "nothing"),
+        "only a learner disagrees": (FORCED.where("bc", members=members("ab", "c")), "Become removed"),
         "another member was removed": (Scene().where("a", removed=(1,)), "nothing"),
         "a follower says so": (Scene().where("c", removed=(B,)), "nothing"),
         "the leader of another cluster says so": (Scene().where("a", removed=(B,), cluster_id=OTHER), "nothing"),
@@ -164,6 +170,7 @@ def test_a_member_yields_to_a_majority_of_the_seats_in_another_cluster(scene, st
         "a voter that knows a leader": (Scene().where("a", SILENT), "nothing"),
         "a learner whose leader answers": (Scene("abc", "ac", "b"), "nothing"),
         "a learner whose leader is silent": (Scene("abc", "ac", "b").where("a", SILENT), "Wait a majority, 2 of a, c"),
+        "a learner beside another leader": (Scene("abc", "ac", "b").where("a", cluster_id=OTHER), "Wait a majority"),
         "a bare majority runs": (Scene().where("bc", log=LEADERLESS).where("a", SILENT), "Wait an election"),
         "it knows no voters yet": (Scene().where("b", log=LEADERLESS, members=()), "Wait an election"),
         "a minority runs": (Scene().where("b", log=LEADERLESS).where("ac", SILENT), "Wait cluster recover"),
@@ -215,6 +222,7 @@ STILL_MEMBER = {"members": members("abc"), "removed": ()}
         "damaged, and still a member": (DAMAGED.where("a", **STILL_MEMBER), "Wait its removal"),
         "without ids": (NAMELESS, "MoveAside"),
         "without ids, and its name is a member": (NAMELESS.where("a", **STILL_MEMBER), "Wait its removal"),
+        "without ids, and its name is a learner": (NAMELESS.where("a", members=members("ab", "c")), "Wait its removal"),
         "without ids, from the same recovery": (NAMELESS.where("ac", former_cluster_id=5), "MoveAside"),
         "without ids, and no leader": (NAMELESS.where("a", SILENT), "Wait a leader of its cluster"),
         "held": (REMOVED.where("c", state=State.HELD), "Wait the end of a command"),
@@ -224,6 +232,10 @@ STILL_MEMBER = {"members": members("abc"), "removed": ()}
 )
 def test_data_is_moved_aside_only_after_the_leader_of_its_cluster_has_removed_the_member(scene, step):
     assert is_step(scene.own("c"), step)
+
+
+def test_damaged_data_keeps_the_note_of_its_damage_when_it_is_moved_aside():
+    assert DAMAGED.where("c", note="a bad block").own("c").reason == "a bad block"
 
 
 RESTORED = (

@@ -41,6 +41,10 @@ def refusal(check, *arguments):
         "two of five with equal logs": (MINORITY, "accepted"),
         "two of four": (Scene("abcd", "abcd").where("ab", log=LEADERLESS).where("cd", SILENT), "accepted"),
         "three of five": (MINORITY.where("c", Scene().answers["c"]), "a majority of the voters runs"),
+        "two of three, without their learner": (
+            Scene("abcd", "abc", "d").where("ab", log=LEADERLESS).where("cd", SILENT),
+            "a majority of the voters runs",
+        ),
         "a voter and two learners": (
             Scene("abcde", "bcd", "ae").where("abe", log=LEADERLESS).where("cd", SILENT),
             "accepted",
@@ -51,6 +55,7 @@ def refusal(check, *arguments):
         "a member of another cluster": (MINORITY.where("a", cluster_id=5), "different clusters"),
         "a damaged seat of another cluster": (MINORITY.where("a", cluster_id=5, state=State.DAMAGED), "accepted"),
         "the other has one more entry": (MINORITY.where("a", log=LEADERLESS._replace(last=10)), "a has the most"),
+        "the other has a later term": (MINORITY.where("a", log=LEADERLESS._replace(last_term=3)), "a has the most"),
         "the other has one entry less": (MINORITY.where("a", log=LEADERLESS._replace(last=8)), "accepted"),
         "it is damaged": (MINORITY.where("b", state=State.DAMAGED), "a has the most"),
         "it is silent": (MINORITY.where("b", SILENT), "a has the most"),
@@ -85,7 +90,10 @@ def test_a_recovery_warns_of_the_data_that_it_gives_up(scene, named, unnamed):
         "another seat is held": (RUNNING.where("c", state=State.HELD), "another command"),
         "a seat has no list": (RUNNING.where("c", NO_LIST), "c runs without the list"),
         "a starting seat has another list": (RUNNING.where("c", state=State.STARTING, listed=()), "the same list"),
-        "it runs an earlier release": (RUNNING.where("a", process_id=0), "a runs an earlier release"),
+        "it runs an earlier release": (
+            RUNNING.where("a", state=State.STARTING, process_id=0),
+            "a runs an earlier release",
+        ),
     },
 )
 def test_a_restore_is_refused_if_a_seat_would_not_follow_it(scene, outcome):
@@ -97,7 +105,11 @@ def test_a_restore_is_refused_if_a_seat_would_not_follow_it(scene, outcome):
     {
         "a leader": (RUNNING.where("a", revision=7).where("c", log=LOG._replace(last=10)), "revision 7", "answer"),
         "no leader": (RUNNING.where("abc", log=LEADERLESS, revision=7), "revision 7", "rejoin"),
-        "an empty seat of an earlier release": (RUNNING.emptied("c"), "data of a, b is moved aside", "rejoin"),
+        "an empty seat of an earlier release": (
+            RUNNING.emptied("c").where("b", state=State.STARTING),
+            "data of a, b is moved aside",
+            "rejoin",
+        ),
         "silent seats": (RUNNING.where("ac", SILENT), ". c did not answer", "other addresses"),
         "empty seats": (Scene(voters="").where("abc", process_id=1), "Leases", "moved aside"),
     },
@@ -142,9 +154,9 @@ def test_another_seat_has_a_better_copy_unless_this_one_is_healthy_or_level(scen
 
 
 def test_a_restore_replaces_the_clusters_on_the_seats_first_and_forgets_the_oldest():
-    scene = RUNNING.where("a", SILENT).where("c", state=State.STARTING, former_cluster_id=2, replaced=(3,))
+    scene = RUNNING.where("a", SILENT).where("c", state=State.STARTING, former_cluster_id=2, replaced=(3,), revision=7)
     known = Predecessor(tuple(range(100, 100 + REPLACED_MAX)), 0)
-    assert predecessor_on(scene.survey, None, [1]) == Predecessor((CLUSTER, 1, 2, 3), 0)
+    assert predecessor_on(scene.survey, None, [1]) == Predecessor((CLUSTER, 1, 2, 3), 7)
     assert predecessor_on(scene.survey, known, [1]).cluster_ids == (CLUSTER, 1, 2, 3, *known.cluster_ids[:-4])
 
 

@@ -19,6 +19,7 @@ from tests.unit.core.seats.scene import (
 
 B, C = map(ord, "bc")
 ALL = Scene()
+UNAPPLIED = LOG._replace(applied=8)
 OLD = "http://old:1"
 
 
@@ -52,10 +53,10 @@ def test_a_round_asks_each_seat_and_each_unlisted_member_once():
     ("scene", "earlier", "is_healthy"),
     {
         "level": (ALL, None, True),
-        "one entry behind": (ALL.where("c", log=LOG._replace(applied=8)), None, False),
+        "one entry behind, like the leader": (ALL.where("ac", log=UNAPPLIED), None, False),
         "level with the round before": (ALL.where("a", log=LOG._replace(commit=20)), ALL.survey, True),
-        "behind the round before": (ALL.where("c", log=LOG._replace(applied=8)), ALL.survey, False),
-        "no leader in the round before": (ALL.where("c", log=LOG._replace(applied=8)), Scene(voters="").survey, False),
+        "behind the round before": (ALL.where("c", log=UNAPPLIED), ALL.where("a", log=UNAPPLIED).survey, False),
+        "no leader in the round before": (ALL.where("c", log=UNAPPLIED), Scene(voters="").survey, False),
         "another cluster in the round before": (
             ALL,
             ALL.where("a", cluster_id=5, log=LOG._replace(commit=20)).survey,

@@ -142,6 +142,7 @@ def test_the_notes_of_a_seat_are_replaced_and_forgotten_one_by_one(tmp_path):
         folder.keep_source(f"backup {number}")
         folder.keep_seat(Seat("a", f"http://a:{number}"))
     folder.forget(Ids.RESTORED)
+    created(folder.member / "former", b"4d \xff")
     assert [folder.ids(Ids.REPLACED), folder.ids(Ids.RESTORED)] == [(0x20, 2**64 - 1), ()]
     assert [folder.id(Ids.REPLACED), folder.id(Ids.FORMER)] == [0x20, 0]
     assert (folder.source, (folder.member / "seat").read_text()) == ("backup 2", "a=http://a:2\n")
@@ -166,6 +167,8 @@ def test_a_note_with_a_bad_block_is_empty_but_other_errors_are_raised(tmp_path, 
     fail_reads(monkeypatch, errno.EMFILE)
     with pytest.raises(OSError, match="cannot read"):
         folder.ids(Ids.CLUSTER)
+    with pytest.raises(OSError, match="cannot read"):
+        folder.reason_for(State.DAMAGED)
 
 
 @pytest.mark.parametrize(
@@ -209,9 +212,18 @@ def test_a_hold_ends_with_its_holder(tmp_path):
     assert not folder.is_held
     with folder.hold():
         assert folder.is_held
+        assert (folder.member / "lock").exists()
     with (folder.member / "hold").open("rb") as file:
         fcntl.flock(file, fcntl.LOCK_SH)  # as another process that looks at this moment
         assert not folder.is_held
+
+
+@pytest.mark.parametrize("is_writable", [True, False])
+def test_a_hold_shares_the_file_of_other_commands_unless_that_is_not_writable(tmp_path, monkeypatch, is_writable):
+    path = created(tmp_path / "member" / "hold")
+    monkeypatch.setattr(os, "access", lambda *_arguments: is_writable)
+    with path.open("rb") as earlier, SeatFolder(tmp_path).hold():
+        assert os.path.samestat(os.fstat(earlier.fileno()), path.stat()) == is_writable
 
 
 def test_a_link_in_the_place_of_a_lock_is_refused(tmp_path):

@@ -117,16 +117,32 @@ def test_a_move_replaces_the_part_of_an_interrupted_copy_and_keeps_the_times(fol
     assert (texts(aside.path), (aside.wal / "0.wal").stat().st_mtime) == (old, 5)
 
 
-def test_a_rename_that_fails_ends_the_move(tmp_path, monkeypatch):
+@pytest.mark.parametrize("call", ["os.rename", "actcd.files.datasync.full_sync"])
+def test_nothing_is_moved_on_a_disk_that_fails(tmp_path, monkeypatch, call):
     old = fill(folder := SeatFolder(tmp_path), "old")
 
-    def failing(*_paths):
+    def failing(*_arguments):
         raise OSError(errno.EIO, "a failing disk")
 
-    monkeypatch.setattr(os, "rename", failing)
+    monkeypatch.setattr(call, failing)
     with pytest.raises(OSError, match="a failing disk"):
         folder.move_aside(0.0)
     assert texts(folder.member) == old
+
+
+def test_new_data_is_installed_although_the_parent_folder_is_not_readable(tmp_path, monkeypatch):
+    folder, os_open = SeatFolder(tmp_path / "data"), os.open
+    folder.member.mkdir(parents=True)
+    new = fill(SeatFolder(folder.recovered), "new")
+
+    def opening(path, *arguments, **options):
+        if path == tmp_path:
+            raise PermissionError
+        return os_open(path, *arguments, **options)
+
+    monkeypatch.setattr(os, "open", opening)
+    folder.install_recovered(0.0)
+    assert texts(folder.member) == new
 
 
 def test_the_reserve_is_deleted_before_a_move_needs_space_for_folders(tmp_path, monkeypatch):
