@@ -156,6 +156,7 @@ def test_another_seat_has_a_better_copy_unless_this_one_is_healthy_or_level(scen
 def test_a_restore_replaces_the_clusters_on_the_seats_first_and_forgets_the_oldest():
     scene = RUNNING.where("a", SILENT).where("c", state=State.STARTING, former_cluster_id=2, replaced=(3,), revision=7)
     known = Predecessor(tuple(range(100, 100 + REPLACED_MAX)), 0)
+    assert predecessor_on(Scene(voters="").survey, None) == Predecessor((), 0)
     assert predecessor_on(scene.survey, None, [1]) == Predecessor((CLUSTER, 1, 2, 3), 7)
     assert predecessor_on(scene.survey, known, [1]).cluster_ids == (CLUSTER, 1, 2, 3, *known.cluster_ids[:-4])
 

@@ -142,10 +142,15 @@ def test_the_notes_of_a_seat_are_replaced_and_forgotten_one_by_one(tmp_path):
         folder.keep_source(f"backup {number}")
         folder.keep_seat(Seat("a", f"http://a:{number}"))
     folder.forget(Ids.RESTORED)
-    created(folder.member / "former", b"4d \xff")
     assert [folder.ids(Ids.REPLACED), folder.ids(Ids.RESTORED)] == [(0x20, 2**64 - 1), ()]
     assert [folder.id(Ids.REPLACED), folder.id(Ids.FORMER)] == [0x20, 0]
     assert (folder.source, (folder.member / "seat").read_text()) == ("backup 2", "a=http://a:2\n")
+
+
+@pytest.mark.parametrize("content", [b"4d \xff", b"-1", b"1" + b"f" * 16])
+def test_a_damaged_note_gives_no_id_that_a_report_cannot_carry(tmp_path, content):
+    created(tmp_path / "member" / "former", content)
+    assert 0 <= SeatFolder(tmp_path).id(Ids.FORMER) < 2**64
 
 
 def test_a_note_that_is_unchanged_needs_no_disk_space(tmp_path):
@@ -199,10 +204,10 @@ def test_one_process_at_a_time_prepares_new_data(tmp_path):
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
-@pytest.mark.parametrize(("for_service", "owner"), [(True, 2379), (False, 0)])
-def test_the_locks_of_root_belong_to_the_member(tmp_path, for_service, owner):
+@pytest.mark.parametrize(("options", "owner"), [({"for_service": True}, 2379), ({}, 0)])
+def test_the_locks_of_root_belong_to_the_member(tmp_path, options, owner):
     os.chown(tmp_path, 2379, 2379)
-    folder = SeatFolder(tmp_path, for_service=for_service)
+    folder = SeatFolder(tmp_path, **options)
     with folder.staging(), folder.hold():
         assert {path.stat().st_uid for path in (*tmp_path.iterdir(), *folder.member.iterdir())} == {owner}
 
