@@ -90,3 +90,21 @@ def test_the_removal_or_move_of_files_is_durable(change, seat, remains_of):
     for write in WRITERS.values():
         write(seat, OLD)
     remains_of(lambda: change(seat))
+
+
+def test_no_mark_of_lost_data_returns_beside_the_data_that_replaces_it(seat, monkeypatch):
+    """The seat would move its new data aside."""
+    WRITERS["damaged"](seat, OLD)
+    (SeatFolder(seat.recovered).member / "db").mkdir(parents=True)
+    seen = set()
+
+    def start(_moment, left):
+        after = SeatFolder(left)
+        if after.recovered.exists():
+            after.install_recovered(0.0)
+        seen.add((after.has_data, *files_of(after.member)))
+
+    moments = Moments(seat.path, start, monkeypatch)
+    seat.install_recovered(0.0)
+    moments.end()
+    assert seen == {(True,)}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -216,3 +217,17 @@ def test_a_rewrite_rests_until_writers_outrun_it(tmp_path, monkeypatch, puts_per
     assert len(store.backend.log.segments[0]) == 0
     assert len(rests) == 1 if is_outrun else len(rests) > 10
     store.close()
+
+
+@needs_linux
+def test_the_name_of_the_records_folder_is_durable_when_a_new_store_is_open(tmp_path, monkeypatch):
+    """LevelDB may make rows that point into it durable at any time."""
+    durable = {}
+
+    def record(descriptor):
+        if (path := Path(f"/proc/self/fd/{descriptor}").readlink()).is_dir():
+            durable[path] = {each.name for each in path.iterdir()}
+
+    monkeypatch.setattr("actcd.files.datasync.full_sync", record)
+    with closing(open_leveldb(tmp_path / "db")):
+        assert "records" in durable[tmp_path / "db"]
