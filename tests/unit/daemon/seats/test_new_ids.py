@@ -3,21 +3,27 @@
 import itertools
 import shutil
 from contextlib import closing
+from types import SimpleNamespace
 
 import pytest
+import structlog
 
 from actcd.archive.buckets.objects import Folder
 from actcd.cli.client import program
+from actcd.config.schema import Config
+from actcd.core.membership.member import Member
 from actcd.core.membership.succession import are_related
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
-from actcd.core.raft.messages import HardState
+from actcd.core.raft.messages import Entry, EntryType, HardState
+from actcd.core.seats.own_step import Begin
 from actcd.daemon.seats import folder as folder_module
 from actcd.daemon.seats import new_ids
 from actcd.daemon.seats.folder import SeatFolder
+from actcd.daemon.seats.founder import Founder
 from actcd.daemon.seats.new_ids import draw_ids, provisional_cluster
 from actcd.files import replace, streams
-from actcd.files.filesystem import PosixFileSystem
+from actcd.files.filesystem import SECTOR_SIZE_BYTES, PosixFileSystem
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.log import WriteAheadLog
 from tests.support.archives import Source
@@ -64,6 +70,37 @@ def test_each_copy_gets_other_ids_after_a_crash_at_any_step(tmp_path, monkeypatc
         seen |= {*replay.metadata}
         shutil.rmtree(folder.path)
     assert len(seen - {computed_id}) == 2 * step > 10
+
+
+def test_the_data_of_an_extension_is_offered_with_new_ids(tmp_path):
+    original, folder = restored(tmp_path), SeatFolder(tmp_path / "seat")
+    folder.member.mkdir(parents=True)
+    hooks = SimpleNamespace(
+        before_founding=lambda _options, founding: shutil.move(original.path, founding.new_data_dir),
+        predecessor=lambda *_: None,
+    )
+    founder = Founder(
+        Config(), folder, [SimpleNamespace(make=hooks, options=None)], lambda: False, structlog.get_logger()
+    )
+    assert founder.prepare(Begin(1, 7, (Member(1, ("http://a:1",), name="a"),), is_founder=True)) is None
+    offered = SeatFolder(folder.recovered)
+    assert offered.has_data
+    assert not provisional_cluster(offered)
+
+
+def test_a_log_with_a_hole_in_its_first_write_is_not_taken_for_one_that_has_never_run(tmp_path):
+    folder = restored(tmp_path)
+    log, _ = WriteAheadLog.open(folder.wal, PosixFileSystem(), (1, 1))
+    with closing(log):
+        for index in (2, 3, 4):
+            log.append([Entry(2, index, EntryType.NORMAL, b"v" * 3 * SECTOR_SIZE_BYTES)], HardState(2, 0, index))
+            log.sync()
+    [path] = folder.wal.glob("*.wal")
+    with path.open("r+b") as file:
+        file.seek(2 * SECTOR_SIZE_BYTES)
+        file.write(bytes(SECTOR_SIZE_BYTES))
+    assert not provisional_cluster(folder)
+    assert not any(folder.wal.glob("*.broken"))
 
 
 def test_a_member_that_has_voted_keeps_its_ids(tmp_path):
