@@ -77,6 +77,7 @@ def test_hashes_expire_and_end_with_a_change_of_the_term_or_the_members(hashes, 
         "a voter and the learner differ": ("abc", {D: 2, C: 2, B: 1, A: 1}, (C, D)),
         "a voter has not answered": ("abc", {A: 1, B: 1, D: 2}, (D,)),
         "only the learner agrees": ("abc", {A: 1, B: 2, D: 1}, ()),
+        "two of five have answered": ("abcef", {A: 1, B: 1, D: 2}, ()),
         "two of four": ("abce", {A: 1, B: 1, C: 2, ord("e"): 3}, ()),
     },
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import socket
 import threading
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import TYPE_CHECKING
 
@@ -19,6 +19,7 @@ from actcd.daemon.bootstrap.existing_cluster import (
     RemoteCluster,
     expect_compatible,
     expect_new,
+    expect_no_majority,
     fetch_remote_cluster,
     match_member_id,
 )
@@ -76,6 +77,19 @@ def test_a_founder_that_has_lost_its_data_must_not_come_back() -> None:
         expect_new(FIRST, CLUSTER)
     expect_new(FIRST._replace(id=MemberId(7)), CLUSTER)
     expect_new(FIRST, None)
+
+
+@pytest.mark.parametrize(
+    ("voters_count", "running_count", "is_refused"),
+    [(2, 1, False), (3, 1, False), (3, 2, True), (4, 2, False), (4, 3, True), (5, 2, False), (5, 3, True)],
+)
+def test_a_force_is_refused_only_if_the_running_others_are_a_majority_of_all_voters(
+    voters_count: int, running_count: int, is_refused: bool
+) -> None:
+    own, *others = voters = tuple(Member(MemberId(it), (f"http://m{it}:1",)) for it in range(1, voters_count + 1))
+    answers = {member.peer_urls: RemoteCluster(7, voters) for member in others[:running_count]}
+    with pytest.raises(JoinError) if is_refused else nullcontext():
+        expect_no_majority(7, own, voters, lambda urls: answers.get(tuple(urls)))
 
 
 def test_two_names_of_one_host_are_the_same() -> None:
