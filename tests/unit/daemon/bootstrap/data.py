@@ -64,11 +64,12 @@ class Data:
 
         def open_backend(path, _make_room):
             self.fs.make_folder(path)
-            self.backend.is_open, self.backend.is_accepted = True, False
+            self.backend.is_open = True
             return self.backend
 
         self.fs.end_process()
         self.backend.close()
+        self.backend.is_accepted = False
         self.fs.changes_left = changes_count
         logger = structlog.stdlib.BoundLogger(None, [structlog.testing.LogCapture()], {})
         env = BootstrapEnv(self.fs, open_backend, Random(1), segment_size_bytes=1 << 15, **env)

@@ -24,6 +24,7 @@ def refusal(data, kind=InconsistentData, config=None):
         data.start(config)
     assert data.everything() == before
     assert not data.backend.is_open
+    assert not data.backend.is_accepted
     return str(refused.value)
 
 
