@@ -42,6 +42,15 @@ def order() -> WriteScheduler:
     return WriteScheduler(state(5))
 
 
+@pytest.mark.parametrize("needs", [(True, False), (False, True), (False, False)])
+def test_a_batch_is_synced_if_any_of_its_parts_needs_that(order: WriteScheduler, needs: tuple[bool, bool]) -> None:
+    for must_sync in needs:
+        order.stage((), state(5, 2), (), must_sync=must_sync)
+    batch = order.next_write()
+    assert batch is not None
+    assert batch.must_sync == any(needs)
+
+
 def test_a_members_own_snapshot_joins_the_next_write(order: WriteScheduler) -> None:
     """No write waits for its file. Its record comes with a hard state that commits it."""
     order.save(snapshot(5), installs=False)
