@@ -23,7 +23,7 @@ from actcd.archive.format.layout import (
     Stamp,
 )
 from actcd.archive.format.segment_writer import SegmentWriter
-from actcd.archive.timelines.identity import Refused, ensure_archive, read_identity
+from actcd.archive.timelines.identity import Refused, ensure_archive, keep_archive, read_identity
 from actcd.archive.timelines.upkeep import (
     GROWTH_BYTES_MIN,
     HOUR_MS,
@@ -195,6 +195,18 @@ def test_the_slower_of_two_clusters_that_create_an_archive_is_refused(objects):
     objects.put_new = put_second
     with pytest.raises(Refused, match="archive of cluster abc, and this is cluster def"):
         ensure_archive(objects, 0xDEF, "2026")
+
+
+@pytest.mark.parametrize("kinds", [(BASE, CHANGES), (CHANGES, BASE), (CHANGES, CHANGES), ()])
+def test_a_lost_identity_is_written_again_only_if_some_timeline_has_a_base(objects, kinds):
+    for timeline, kind in enumerate(kinds, 1):
+        objects.put(Entry(1, 2, 1000, timeline, kind).path, b"content")
+    if BASE in kinds:
+        assert keep_archive(objects, 0xABC, 0)
+        assert read_identity(objects).owner_id == 0xABC
+    else:
+        with pytest.raises(NoSuchObject):
+            keep_archive(objects, 0xABC, 0)
 
 
 def test_an_identity_that_can_be_neither_read_nor_created_is_an_error(tmp_path):
