@@ -35,6 +35,8 @@ if TYPE_CHECKING:
     from actcd.daemon.seats.folder import SeatFolder
     from actcd.wal.replay import Replay
 
+_STEM: Final = "-".join(["[0-9a-f]" * 16] * 2)
+"""Matches the names of segments and snapshots, without their suffixes."""
 _FIRST_SNAPSHOT: Final = re.compile(rf"{BOOTSTRAP_TERM:016x}-([0-9a-f]{{16}})\.snap")
 """Its index is the number of members, because an entry adds each."""
 
@@ -58,7 +60,7 @@ def provisional_cluster(folder: SeatFolder) -> Provisional | None:
     """Return the cluster in *folder* if it was restored, and has not run since."""
     if interrupted := folder.id(Ids.RESTORED):
         return Provisional(interrupted, 1)
-    names = [path.name for path in files_in(folder.snap, "*.snap")]
+    names = [path.name for path in files_in(folder.snap, f"{_STEM}.snap")]
     if folder.id(Ids.CLUSTER) or len(names) != 1 or not (first := _FIRST_SNAPSHOT.fullmatch(names[0])):
         return None
     index = Index(int(first[1], 16))
@@ -98,7 +100,7 @@ def draw_ids(folder: SeatFolder, former_id: int, name: str = "") -> int:
         folder.keep(Ids.RESTORED, former_id)
         backend.write([*membership_changes(backend, members, start), *alarms], sync=True)
         snapshot = _applier(backend, metadata).raft_snapshot()
-    for path in (*files_in(folder.wal, "*.wal"), *files_in(folder.snap, "*.snap")):
+    for path in (*files_in(folder.wal, f"{_STEM}.wal"), *files_in(folder.snap, f"{_STEM}.snap")):
         path.unlink()
     write_log(folder.wal, folder.snap, PosixFileSystem(), metadata, start, snapshot.data)
     folder.keep(Ids.CLUSTER, metadata.cluster_id)

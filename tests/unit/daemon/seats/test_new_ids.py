@@ -25,6 +25,7 @@ from actcd.daemon.seats.new_ids import draw_ids, provisional_cluster
 from actcd.files import replace, streams
 from actcd.files.filesystem import SECTOR_SIZE_BYTES, PosixFileSystem
 from actcd.storage.leveldb import open_leveldb
+from actcd.wal.errors import WalFailed
 from actcd.wal.log import WriteAheadLog
 from tests.support.archives import Source
 
@@ -101,6 +102,19 @@ def test_a_log_with_a_hole_in_its_first_write_is_not_taken_for_one_that_has_neve
         file.write(bytes(SECTOR_SIZE_BYTES))
     assert not provisional_cluster(folder)
     assert not any(folder.wal.glob("*.broken"))
+
+
+def test_files_that_only_resemble_ours_neither_hide_a_restore_nor_are_deleted(tmp_path):
+    """A new log needs an empty folder, so the ids are drawn once that file has been moved."""
+    folder = restored(tmp_path)
+    snapshot, segment = folder.snap / "backup.snap", folder.wal / "backup.wal"
+    snapshot.touch()
+    segment.touch()
+    with pytest.raises(WalFailed, match=segment.name):
+        draw_ids(folder, provisional_cluster(folder).cluster_id)
+    segment.unlink()
+    draw_ids(folder, provisional_cluster(folder).cluster_id)
+    assert (snapshot.exists(), provisional_cluster(folder)) == (True, None)
 
 
 def test_a_member_that_has_voted_keeps_its_ids(tmp_path):
