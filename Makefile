@@ -252,11 +252,14 @@ TARGETS ?= fast test-e2e
 coverage: $(VENV)/dev.stamp ## the handlers, functions and statements that no test, server or command of CI executes
 	MAKE='$(MAKE)' $(BIN)/python -m tools.coverage $(TARGETS)
 
-# make mutants FILES='wal/holes.py wal/replay.py' TESTS=tests/unit/wal. ONLY='was_synced read' selects functions.
-mutants: $(VENV)/dev.stamp ## put small mistakes into FILES, one at a time, and print those that TESTS miss
+# make mutants FILES='wal/holes.py wal/replay.py' TESTS=tests/unit/wal. FUNCTIONS='was_synced read' selects some.
+# Survivors do not fail it, because some are harmless. Functions with @contextmanager get no mutants.
+relative = $(patsubst $(CURDIR)/%,%,$(abspath $(1)))
+mutants: $(VENV)/dev.stamp $(TESTS) ## put small mistakes into FILES, one at a time, and print those that TESTS miss
 	$(INSTALL) --constraint constraints.txt --group mutants
 	rm -rf build/mutants && mkdir -p build/mutants && cp -RL actcd tests tools pyproject.toml build/mutants
-	cd build/mutants && FILES='$(FILES)' TESTS='$(or $(TESTS),tests/unit)' ONLY='$(ONLY)' $(abspath $(BIN))/python -m tools.mutants
+	cd build/mutants && FILES='$(call relative,$(FILES))' TESTS='$(call relative,$(TESTS))' FUNCTIONS='$(FUNCTIONS)' \
+		$(abspath $(BIN))/python -m tools.mutants
 
 # make bench ROWS='put|txn' measures some rows, ROWS=. all rows (an hour). PROGRAMS=actcd,threads,etcd adds a column
 # for `dispatcher: threads`.

@@ -2,7 +2,6 @@
 
 import os
 import re
-from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
@@ -17,6 +16,7 @@ from mutmut.mutation.mutators import mutation_operators
 from mutmut.stats import status_by_exit_code
 
 PATHS: Final = [Path("actcd", name.removeprefix("actcd/")) for name in os.environ["FILES"].split()]
+TESTS, FUNCTIONS = os.environ["TESTS"].split(), os.environ["FUNCTIONS"].split()
 OPPOSITES: Final = {"any": "all", "all": "any", "min": "max", "max": "min"}
 STEP: Final = m.Expr(m.Call() | m.Yield()) | m.Raise() | m.Del() | m.AugAssign() | m.Assign([m.AssignTarget(~m.Name())])
 PROPERTY: Final = r"@(\w*property)\n    def (\w+)", r"\2 = \1(lambda self: self.get_\2())\n    def get_\2"
@@ -40,17 +40,20 @@ def mistakes(node: Any) -> Iterator[Any]:
 
 mutation_operators.append((cst.CSTNode, "mistakes", mistakes))  # outside main, because mutmut's workers need these, too
 config().only_mutate = [str(path) for path in PATHS]
-config().pytest_add_cli_args_test_selection = os.environ["TESTS"].split()
+config().pytest_add_cli_args_test_selection = TESTS
 
 if __name__ == "__main__":
+    wrong = [str(path) for path in PATHS if not (path.is_file() and path.resolve().is_relative_to(Path.cwd()))]
+    wrong = wrong or [name for name in FUNCTIONS if not any(f"def {name}(" in path.read_text() for path in PATHS)]
+    if wrong or not PATHS or not TESTS:
+        raise SystemExit(f"no such module or function: {', '.join(wrong)}" if wrong else "FILES and TESTS are needed")
     for path in PATHS:  # mutmut skips decorated functions
         path.write_text(re.sub(*PROPERTY, path.read_text().replace("@override", "")))
-    cli(["run", *(f"*{name}__mutmut_*" for name in os.environ["ONLY"].split() or [""])], standalone_mode=False)
+    cli(["run", *(f"*{name}__mutmut_*" for name in FUNCTIONS or [""])], standalone_mode=False)
     for path in PATHS:
         (data := SourceFileMutationData(path=path)).load()
         results = {name: status_by_exit_code[code] for name, code in data.exit_code_by_key.items() if code is not None}
         missed = [name for name, result in results.items() if result != "killed"]
         for name in missed:
             print(f"\n{name}: {results[name]}", *get_diff_for_mutant(name, path=path).splitlines()[3:], sep="\n")
-        counts = (f"{count} {result}" for result, count in Counter(results.values()).items())
-        print(f"\n{path}: {len(results)} mutants", *counts, sep=", ")
+        print(f"\n{path}: {len(missed)} of {len(results)} mutants were not killed")
