@@ -4,6 +4,7 @@ import os
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from tempfile import mkdtemp
 from typing import Any, Final
 
 import libcst as cst
@@ -41,6 +42,8 @@ def mistakes(node: Any) -> Iterator[Any]:
 mutation_operators.append((cst.CSTNode, "mistakes", mistakes))  # outside main, because mutmut's workers need these, too
 config().only_mutate = [str(path) for path in PATHS]
 config().pytest_add_cli_args_test_selection = TESTS
+# Parallel runs of pytest delete each other's temporary files in a shared folder, which would count as a kill.
+os.register_at_fork(after_in_child=lambda: os.environ.update(PYTEST_DEBUG_TEMPROOT=mkdtemp(dir=Path.cwd())))
 
 if __name__ == "__main__":
     wrong = [str(path) for path in PATHS if not (path.is_file() and path.resolve().is_relative_to(Path.cwd()))]
@@ -53,7 +56,6 @@ if __name__ == "__main__":
     for path in PATHS:
         (data := SourceFileMutationData(path=path)).load()
         results = {name: status_by_exit_code[code] for name, code in data.exit_code_by_key.items() if code is not None}
-        missed = [name for name, result in results.items() if result != "killed"]
-        for name in missed:
+        for name in (missed := [name for name, result in results.items() if result != "killed"]):
             print(f"\n{name}: {results[name]}", *get_diff_for_mutant(name, path=path).splitlines()[3:], sep="\n")
         print(f"\n{path}: {len(missed)} of {len(results)} mutants were not killed")
