@@ -11,10 +11,12 @@ from actcd.daemon.seats.elsewhere import runs_elsewhere
 
 @pytest.mark.parametrize(("host", "is_other"), [("127.0.0.1", False), ("localhost", False), ("127.0.0.2", True)])
 def test_a_seat_is_recognized_by_any_name(host, is_other):
-    with socket.socket() as peer:
+    with socket.socket() as peer, socket.socket() as stopped:
         peer.bind(("127.0.0.1", 0))
+        stopped.bind(("127.0.0.1", 0))
         port = peer.getsockname()[1]
-        cluster = Predecessor((1,), 1, ("http://[", "unix://peer:1", f"http://127.0.0.1:{port}"))
+        urls = (f"http://127.0.0.1:{each.getsockname()[1]}" for each in (stopped, peer))
+        cluster = Predecessor((1,), 1, ("http://[", "unix://peer:1", *urls))
         listed = [Seat("a", f"https://{host}:{port}")]
         assert not runs_elsewhere(cluster, listed)
         peer.listen()

@@ -3,43 +3,31 @@
 import itertools
 import shutil
 from contextlib import closing
-from types import SimpleNamespace
 
 import pytest
-import structlog
 
-from actcd.archive.buckets.objects import Folder
-from actcd.cli.client import program
-from actcd.config.schema import Config
-from actcd.core.membership.member import Member
 from actcd.core.membership.succession import are_related
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.messages import Entry, EntryType, HardState
-from actcd.core.seats.own_step import Begin
+from actcd.daemon.bootstrap.errors import InconsistentData
 from actcd.daemon.seats import folder as folder_module
 from actcd.daemon.seats import new_ids
-from actcd.daemon.seats.folder import SeatFolder
-from actcd.daemon.seats.founder import Founder
+from actcd.daemon.seats.folder import Ids, SeatFolder
 from actcd.daemon.seats.new_ids import draw_ids, provisional_cluster
 from actcd.files import replace, streams
 from actcd.files.filesystem import SECTOR_SIZE_BYTES, PosixFileSystem
+from actcd.proto.rpc_pb2 import AlarmMember, AlarmType
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.errors import WalFailed
 from actcd.wal.log import WriteAheadLog
-from tests.support.archives import Source
+from tests.support.entries import make_applier
+from tests.unit.daemon.seats.restores import restored
+
+OTHERS = ",b=http://localhost:2382,c=http://localhost:2384"
 
 
-def restored(tmp_path, *flags):
-    source = Source(Folder(tmp_path / "archive"))
-    source.write((b"a", b"1"))
-    source.save()
-    assert program.run(["archive", "restore", source.objects.url, f"--data-dir={tmp_path / 'data'}", *flags], {}) == 0
-    return SeatFolder(tmp_path / "data")
-
-
-@pytest.mark.parametrize("others", ["", ",b=http://localhost:2382,c=http://localhost:2384"])
-@pytest.mark.long
+@pytest.mark.parametrize("others", ["", OTHERS])
 def test_each_copy_gets_other_ids_after_a_crash_at_any_step(tmp_path, monkeypatch, others):
     original, seen = restored(tmp_path, f"--initial-cluster=default=http://localhost:2380{others}"), set()
     computed_id = provisional_cluster(original).cluster_id
@@ -59,6 +47,7 @@ def test_each_copy_gets_other_ids_after_a_crash_at_any_step(tmp_path, monkeypatc
                 break
             except ZeroDivisionError:
                 if former := provisional_cluster(folder):
+                    assert former.member_count == 1 or not folder.id(Ids.RESTORED), "it would wait for a vote"
                     draw_ids(folder, former.cluster_id, "default")
         assert not provisional_cluster(folder)
         log, replay = WriteAheadLog.open(folder.wal, PosixFileSystem(), (1, 1))
@@ -73,20 +62,45 @@ def test_each_copy_gets_other_ids_after_a_crash_at_any_step(tmp_path, monkeypatc
     assert len(seen - {computed_id}) == 2 * step > 10
 
 
-def test_the_data_of_an_extension_is_offered_with_new_ids(tmp_path):
-    original, folder = restored(tmp_path), SeatFolder(tmp_path / "seat")
-    folder.member.mkdir(parents=True)
-    hooks = SimpleNamespace(
-        before_founding=lambda _options, founding: shutil.move(original.path, founding.new_data_dir),
-        predecessor=lambda *_: None,
-    )
-    founder = Founder(
-        Config(), folder, [SimpleNamespace(make=hooks, options=None)], lambda: False, structlog.get_logger()
-    )
-    assert founder.prepare(Begin(1, 7, (Member(1, ("http://a:1",), name="a"),), is_founder=True)) is None
-    offered = SeatFolder(folder.recovered)
-    assert offered.has_data
-    assert not provisional_cluster(offered)
+@pytest.mark.parametrize(("name", "kept"), [("default", ["default"]), ("b", ["b"]), ("other", ["default", "b", "c"])])
+def test_one_member_remains_and_only_alarms_of_corruption_end(tmp_path, name, kept):
+    folder = restored(tmp_path, f"--initial-cluster=default=http://localhost:2380{OTHERS}")
+    alarms = [AlarmMember(memberID=5, alarm=it).SerializeToString() for it in (AlarmType.NOSPACE, AlarmType.CORRUPT)]
+    with closing(open_leveldb(folder.member / "db")) as backend:
+        backend.write([(Bucket.ALARM.prefix + key, b"") for key in alarms])
+    draw_ids(folder, 7, name)
+    with closing(open_leveldb(folder.member / "db")) as backend:
+        applier = make_applier(backend)
+        [member] = applier.cluster.members
+        assert member.name in kept
+        assert [key for key, _ in applier.store.bucket_items(Bucket.ALARM)] == alarms[:1]
+    assert [len(list(each.iterdir())) for each in (folder.wal, folder.snap)] == [1, 1]
+
+
+def test_a_restore_of_sixteen_members_is_recognized(tmp_path):
+    """The name of its snapshot has their number in hexadecimal."""
+    others = "".join(f",m{number}=http://m{number}:1" for number in range(15))
+    folder = restored(tmp_path, f"--initial-cluster=default=http://localhost:2380{others}")
+    assert provisional_cluster(folder).member_count == 16
+
+
+@pytest.mark.parametrize("is_empty", [False, True], ids=["missing", "empty"])
+def test_a_lost_store_gets_no_ids(tmp_path, is_empty):
+    folder = restored(tmp_path)
+    shutil.rmtree(folder.member / "db")
+    if is_empty:
+        with pytest.raises(InconsistentData):
+            draw_ids(folder, 7)
+    else:
+        assert not provisional_cluster(folder)
+
+
+def test_a_torn_first_write_is_no_run(tmp_path):
+    folder = restored(tmp_path)
+    [path] = folder.wal.iterdir()
+    with path.open("ab") as file:
+        file.write(bytes(SECTOR_SIZE_BYTES) + b"torn")
+    assert provisional_cluster(folder)
 
 
 def test_a_log_with_a_hole_in_its_first_write_is_not_taken_for_one_that_has_never_run(tmp_path):
