@@ -220,9 +220,13 @@ def test_a_rewrite_rests_until_writers_outrun_it(tmp_path, monkeypatch, puts_per
 
 
 @needs_linux
-def test_the_name_of_the_records_folder_is_durable_when_a_new_store_is_open(tmp_path, monkeypatch):
+@pytest.mark.parametrize("is_new", [True, False], ids=["a new store", "a copy without empty folders"])
+def test_the_name_of_the_records_folder_is_durable_when_a_store_is_open(tmp_path, monkeypatch, is_new):
     """LevelDB may make rows that point into it durable at any time."""
     durable = {}
+    if not is_new:
+        open_leveldb(tmp_path / "db").close()
+        (tmp_path / "db" / "records").rmdir()
 
     def record(descriptor):
         if (path := Path(f"/proc/self/fd/{descriptor}").readlink()).is_dir():

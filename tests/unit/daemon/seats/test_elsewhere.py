@@ -21,3 +21,18 @@ def test_a_seat_is_recognized_by_any_name(host, is_other):
         assert not runs_elsewhere(cluster, listed)
         peer.listen()
         assert runs_elsewhere(cluster, listed) is is_other
+
+
+def test_a_seat_whose_name_does_not_resolve_is_recognized_by_that_name(monkeypatch):
+    """The other member is a late one of the same cluster."""
+
+    def resolve(host, *arguments):
+        if host == "a.invalid":
+            raise socket.gaierror
+        return getaddrinfo(host, *arguments)
+
+    getaddrinfo = socket.getaddrinfo
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+    with socket.create_server(("127.0.0.1", 0)) as peer:
+        cluster = Predecessor((1,), 1, ("http://a.invalid:1", f"http://127.0.0.1:{peer.getsockname()[1]}"))
+        assert not runs_elsewhere(cluster, [Seat("a", "http://a.invalid:1")])
