@@ -32,7 +32,8 @@ CHANGES = "changes"
 AUTH = "auth"
 _TIMELINE = r"(\d{4}|[1-9]\d{4,})"
 _NAME = re.compile(_TIMELINE + r"/(base|changes|auth)/(\d{20})-(\d{20})-(\d{8}T(?!24)\d{6})(\d{3})Z\.seg", re.ASCII)
-"""Only the spelling of `Entry.path`, by which segments are read and deleted. Python 3.14 would accept the hour 24."""
+"""Matches only names that `Entry.path` returns, because segments are read and deleted by that path. Python 3.14 would
+parse the hour 24."""
 _BEGUN = re.compile(_TIMELINE + r"/(?:timeline|writer)\.json", re.ASCII)
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
