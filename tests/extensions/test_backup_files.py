@@ -1,4 +1,4 @@
-"""Which files in a folder are backups, and what follows from their dates."""
+"""The names of backup files, their schedule, and the choice of those to delete."""
 
 import pytest
 

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
 _RESTORING: Final = "restoring"
 _ATTEMPT: Final = f"{_RESTORING}-{'[0-9a-f]' * 16}"
+"""Matches the folders of attempts, and no folder of a user."""
 
 
 def consult_extensions(

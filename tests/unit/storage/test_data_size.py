@@ -1,4 +1,4 @@
-"""The size that the quota limits equals a recount of the store, wherever its records are."""
+"""The size that the quota limits equals a recount of the store: in memory, on disk, and in the first layout."""
 
 from contextlib import closing
 

@@ -1,4 +1,4 @@
-"""When a recovery or a restore is refused, and what it warns of."""
+"""The refusals and warnings of a recovery or a restore."""
 
 import pytest
 

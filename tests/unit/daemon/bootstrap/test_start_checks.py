@@ -1,4 +1,4 @@
-"""What else keeps a member from starting, what a start deletes, and how a member without data begins."""
+"""A start's checks of marks, names and versions, its removal of leftovers, and the first log of a member."""
 
 from contextlib import suppress
 from itertools import count

@@ -1,4 +1,4 @@
-"""What remains when a seat's data is moved aside or replaced: after a power loss, across volumes, and beside others."""
+"""Moving and replacing a seat's data: after a power loss, across volumes, and beside foreign files."""
 
 import errno
 import os
