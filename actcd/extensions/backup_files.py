@@ -7,7 +7,6 @@ revision first.
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -46,11 +45,15 @@ def backups_in(folder: Path, prefix: str, member: str) -> list[Backup]:
     found = []
     for path in folder.iterdir():
         named = pattern.fullmatch(path.name)
-        if named and not path.is_symlink() and path.is_file():
-            with suppress(ValueError):  # the digits are no date
-                taken_s, revision = datetime.strptime(named[1], _TIME).replace(tzinfo=UTC).timestamp(), int(named[2])
-                if path.name == file_name(prefix, member, taken_s, revision):
-                    found.append(Backup(taken_s, path, revision))
+        if not named or path.is_symlink() or not path.is_file():
+            continue
+        try:
+            taken = datetime.strptime(named[1], _TIME).replace(tzinfo=UTC)
+        except ValueError:  # the digits are no date
+            continue
+        backup = Backup(taken.timestamp(), path, int(named[2]))
+        if path.name == file_name(prefix, member, backup.taken_s, backup.revision):
+            found.append(backup)
     return sorted(found)
 
 
