@@ -50,8 +50,8 @@ test-all: test-e2e compilable ## the rest of what CI tests: test-e2e, compiled, 
 lint: $(VENV)/dev.stamp ## formatting, lint rules and generated files
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
-	$(BIN)/python tools/genproto.py --check
-	$(BIN)/python tools/genclient.py --check
+	$(BIN)/python -m tools.genproto --check
+	$(BIN)/python -m tools.genclient --check
 
 compilable: $(VENV)/dev.stamp ## whether mypyc supports the hot path; takes no time if it is compiled
 	$(BIN)/python -m tools.compiled check
@@ -268,7 +268,7 @@ bench: compiled ## the speed beside etcd, in about two minutes
 	$(BIN)/python -m tools.bench --rows '$(ROWS)' $(if $(PROGRAMS),--programs $(PROGRAMS))
 
 # Takes half an hour. Needs a quiet machine, root, h2load and Go.
-bench-page: $(VENV)/dev.stamp ## measure and rewrite docs/benchmark.md, its chart and README's figures
+bench-page: $(VENV)/dev.stamp ## measure and rewrite the benchmark's pages, its chart and README's figures
 	$(BIN)/python -m tools.compiled build
 	$(BIN)/python -m tools.bench.page_run --rows '$(ROWS)'
 
@@ -295,14 +295,20 @@ docs: $(VENV)/dev.stamp ## the manual in build/site; a broken link fails it
 	$(INSTALL) --constraint constraints.txt --group docs
 	PATH="$(abspath $(BIN)):$$PATH" NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs $(MKDOCS)
 
+generate: $(VENV)/dev.stamp ## the blocking client, the sample file, and the generated parts of the manual
+	$(BIN)/python -m tools.genclient
+	$(BIN)/python -m tools.generate
+
 proto: $(VENV)/dev.stamp ## the modules that are generated from .proto files
-	$(BIN)/python tools/genproto.py
+	$(BIN)/python -m tools.genproto
 
 # UPGRADE=1 also updates all versions.
 UPGRADE ?=
 lock: $(VENV)/dev.stamp ## update constraints.txt for new dependencies
 	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --extra dev --group console --group docs --group mutants --group wheels --no-annotate --no-header \
 		$(if $(UPGRADE),--upgrade) --output-file constraints.txt pyproject.toml
+	{ echo '# Generated from pyproject.toml by `make lock`; do not edit.'; cat constraints.txt; } > constraints.new
+	mv constraints.new constraints.txt
 
 # Takes two minutes for each release, once. Other checkouts can use the programs with ACTCD_REFERENCE=/path/to/reference.
 ETCDS := $(if $(ACTCD_REFERENCE),,$(patsubst tools/%/go.mod,%/etcd,$(wildcard tools/reference/*/go.mod)))

@@ -1,3 +1,4 @@
+# Generated from proto/auth.proto by `make proto`; do not edit.
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
 from google.protobuf import descriptor as _descriptor

@@ -1,3 +1,4 @@
+# Generated from proto/election.proto by `make proto`; do not edit.
 from actcd.proto import kv_pb2 as _kv_pb2
 from actcd.proto import rpc_pb2 as _rpc_pb2
 from google.protobuf import descriptor as _descriptor

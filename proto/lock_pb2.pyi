@@ -1,3 +1,4 @@
+# Generated from proto/lock.proto by `make proto`; do not edit.
 from actcd.proto import rpc_pb2 as _rpc_pb2
 from google.protobuf import descriptor as _descriptor
 from google.protobuf import message as _message

@@ -1,3 +1,4 @@
+# Generated from proto/rpc.proto by `make proto`; do not edit.
 from actcd.proto import auth_pb2 as _auth_pb2
 from actcd.proto import kv_pb2 as _kv_pb2
 from google.protobuf.internal import containers as _containers

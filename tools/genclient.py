@@ -1,7 +1,7 @@
 """Generate the blocking client, client/blocking/, from the asyncio client, client/aio/.
 
-    python tools/genclient.py            write the modules
-    python tools/genclient.py --check    fail if they are out of date
+    python -m tools.genclient            write the modules
+    python -m tools.genclient --check    fail if they are out of date
 
 client/drivers/ has the parts that differ, under the same names.
 """
@@ -13,6 +13,8 @@ import subprocess
 import sys
 from pathlib import Path
 from typing import Final
+
+from tools.generated import notice
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 SOURCE: Final = ROOT / "actcd" / "client" / "aio"
@@ -37,8 +39,6 @@ RULES: Final = [
 ]
 """In this order."""
 
-NOTE: Final = "# Made by tools/genclient.py of client/aio/{0}: change that one.\n"
-
 
 def blocking(source: str) -> str:
     """Return the blocking form of a module."""
@@ -50,7 +50,7 @@ def blocking(source: str) -> str:
 def made() -> dict[str, str]:
     """Return the modules of the blocking client, by name."""
     paths = [path for path in sorted(SOURCE.glob("*.py")) if path.name != "__init__.py"]
-    texts = {path.name: NOTE.format(path.name) + blocking(path.read_text()) for path in paths}
+    texts = {path.name: f"# {notice(f'actcd/client/aio/{path.name}')}\n{blocking(path.read_text())}" for path in paths}
     return {name: _tidied(name, text) for name, text in texts.items()}
 
 
@@ -71,7 +71,7 @@ def main() -> None:
     wanted = made()
     there = {path.name: path.read_text() for path in MADE.glob("*.py") if path.name != "__init__.py"}
     if "--check" in sys.argv[1:]:
-        sys.exit("actcd/client/blocking/ is out of date: run python tools/genclient.py" if wanted != there else 0)
+        sys.exit("actcd/client/blocking/ is out of date: run make generate" if wanted != there else 0)
     for name in there.keys() - wanted.keys():
         (MADE / name).unlink()
     for name, text in wanted.items():

@@ -3,7 +3,7 @@
 The modules register in a descriptor pool of the package, because another etcd client in the same process may have the
 same messages.  They do not check protobuf's version, because actcd-client works with all from 3.20 on.
 
-``python tools/genproto.py`` writes the files; ``--check`` exits with 1 if they differ.
+``python -m tools.genproto`` writes the files; ``--check`` exits with 1 if they differ.
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ import tempfile
 from pathlib import Path
 
 from grpc_tools import protoc
+
+from tools.generated import notice
 
 ROOT = Path(__file__).resolve().parent.parent
 SERVICES = {"rpc.proto", "election.proto", "lock.proto"}
@@ -42,11 +44,18 @@ def generate(out: Path) -> None:
         code = protoc.main(["protoc", f"-I{ROOT}", f"-I{WELL_KNOWN}", *outputs, f"actcd/proto/{source.name}"])
         if code != 0:
             sys.exit(f"protoc failed on {source.name}")
-    for made in (out / "actcd" / "proto").glob("*_pb2.py"):
-        text = VERSION_CHECK.sub("", made.read_text())
-        for shared, own in OWN_POOL.items():
-            text = text.replace(shared, own)
-        made.write_text(text)
+    for made in (out / "actcd" / "proto").glob("*_pb2*"):
+        text = made.read_text()
+        if made.name.endswith("_pb2.py"):
+            text = _with_own_pool(VERSION_CHECK.sub("", text))
+        source_name = made.name.partition("_pb2")[0]
+        made.write_text(f"# {notice(f'proto/{source_name}.proto', 'make proto')}\n{text}")
+
+
+def _with_own_pool(module: str) -> str:
+    for shared, own in OWN_POOL.items():
+        module = module.replace(shared, own)
+    return module
 
 
 def drifted(fresh: Path) -> list[str]:

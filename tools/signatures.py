@@ -17,6 +17,8 @@ from importlib import import_module
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from tools.generated import notice
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
@@ -140,4 +142,5 @@ def breaks(recorded: Iterable[str], present: Iterable[str]) -> Iterator[str]:
 
 if __name__ == "__main__":
     os.environ["ACTCD_PURE"] = "1"  # compiled functions have no signatures
-    print(f"# {import_module('actcd.release').VERSION}", *listed(), sep="\n")
+    source = f"the API of {import_module('actcd.release').VERSION}"
+    print(f"# {notice(source, 'python -m tools.signatures')}", *listed(), sep="\n")

@@ -182,7 +182,7 @@ def test_the_client_decides_without_io() -> None:
 def test_the_blocking_client_is_that_of_asyncio() -> None:
     """A mistake that is mended in one form must not stay in the other."""
     there = {path.name: path.read_text() for path in genclient.MADE.glob("*.py") if path.name != "__init__.py"}
-    assert there == genclient.made(), "run: python tools/genclient.py"
+    assert there == genclient.made(), "run: make generate"
 
 
 def test_every_error_has_a_status() -> None:

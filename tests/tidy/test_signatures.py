@@ -19,7 +19,8 @@ def test_the_released_signatures_are_kept():
 
 def test_the_record_is_of_this_version_or_the_one_before():
     versions = re.findall(r"^## (\d\S*)", (RECORDED.parents[2] / "CHANGELOG.md").read_text(), re.MULTILINE)
-    assert RECORDED.read_text().split()[1] in versions[:2], "record the last release, as CONTRIBUTING.md says"
+    recorded = re.search(r"the API of (\S+)", RECORDED.read_text())[1]
+    assert recorded in versions[:2], "record the last release, as CONTRIBUTING.md says"
 
 
 @pytest.mark.parametrize("new", ["f(a, b=b'', d=1, *, c=0, e=2)", "f(a=1, b=b'', c=0)", "f(a, b=b'', *d, c=0, **e)"])

@@ -5,6 +5,8 @@ from collections.abc import Mapping
 from html import escape
 from typing import Final
 
+from tools.generated import notice
+
 WIDTH: Final = 440
 ROW_HEIGHT: Final = 34
 TOP: Final = 34
@@ -27,6 +29,7 @@ def draw(factors: Mapping[str, float]) -> str:
     axis = round(MARGIN + left * scale)
     height = TOP + ROW_HEIGHT * len(factors) + 8
     lines = [
+        f"<!-- {notice('docs/benchmark.json')} -->",
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" viewBox="0 0 {WIDTH} {height}">',
         f"<style>\n{STYLE}\n</style>",
         f'<rect class="paper" width="{WIDTH}" height="{height}" rx="6"/>',

@@ -1,1 +1,1 @@
-"""The blocking client, made by tools/genclient.py of client/aio/."""
+"""The blocking client. `make generate` writes its modules from those of client/aio/."""

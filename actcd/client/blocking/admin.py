@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/admin.py: change that one.
+# Generated from actcd/client/aio/admin.py by `make generate`; do not edit.
 """Administration: members, alarms, snapshots, users and roles.  A client's namespace does not apply to it."""
 
 from __future__ import annotations

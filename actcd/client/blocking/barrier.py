@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/barrier.py: change that one.
+# Generated from actcd/client/aio/barrier.py by `make generate`; do not edit.
 """Barriers: one that blocks clients, and one at which a number of clients wait for each other."""
 
 from __future__ import annotations

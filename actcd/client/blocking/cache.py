@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/cache.py: change that one.
+# Generated from actcd/client/aio/cache.py by `make generate`; do not edit.
 """A prefix of the store in memory, kept current by a watch."""
 
 from __future__ import annotations

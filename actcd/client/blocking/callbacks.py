@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/callbacks.py: change that one.
+# Generated from actcd/client/aio/callbacks.py by `make generate`; do not edit.
 """Callbacks of the program, called from background threads."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/caller.py: change that one.
+# Generated from actcd/client/aio/caller.py by `make generate`; do not edit.
 """Calls to a cluster, with failover.
 
 Reads are repeated at the next endpoint; a write is never sent twice.  After a failure the connection is retired, even

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/client.py: change that one.
+# Generated from actcd/client/aio/client.py by `make generate`; do not edit.
 """The client: its connections, watches, leases and recipes.  keys.py has its reads and writes."""
 
 from __future__ import annotations

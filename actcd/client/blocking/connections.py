@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/connections.py: change that one.
+# Generated from actcd/client/aio/connections.py by `make generate`; do not edit.
 """The connections that all features of a client share, and the choice of their endpoints."""
 
 from __future__ import annotations

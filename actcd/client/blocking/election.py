@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/election.py: change that one.
+# Generated from actcd/client/aio/election.py by `make generate`; do not edit.
 """Elections: the oldest candidate leads, and the value of its key describes it."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/keys.py: change that one.
+# Generated from actcd/client/aio/keys.py by `make generate`; do not edit.
 """The client's reads, writes and transactions, and its calls on leases by id."""
 
 from __future__ import annotations

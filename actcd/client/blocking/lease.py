@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/lease.py: change that one.
+# Generated from actcd/client/aio/lease.py by `make generate`; do not edit.
 """A lease that the client renews."""
 
 from __future__ import annotations

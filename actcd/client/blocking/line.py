@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/line.py: change that one.
+# Generated from actcd/client/aio/line.py by `make generate`; do not edit.
 """Single attempts at calls on one connection: their headers, the user's token, and the program's hook."""
 
 from __future__ import annotations

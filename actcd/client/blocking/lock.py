@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/lock.py: change that one.
+# Generated from actcd/client/aio/lock.py by `make generate`; do not edit.
 """Locks, read-write locks and semaphores."""
 
 from __future__ import annotations

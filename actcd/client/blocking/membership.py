@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/membership.py: change that one.
+# Generated from actcd/client/aio/membership.py by `make generate`; do not edit.
 """The endpoints of a client: their random order, their status, and their replacement by the members' addresses."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/queue.py: change that one.
+# Generated from actcd/client/aio/queue.py by `make generate`; do not edit.
 """Queues.  Each value is taken by one client."""
 
 from __future__ import annotations

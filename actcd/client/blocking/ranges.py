@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/ranges.py: change that one.
+# Generated from actcd/client/aio/ranges.py by `make generate`; do not edit.
 """Reads of many keys, in pages that all show one revision."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/registration.py: change that one.
+# Generated from actcd/client/aio/registration.py by `make generate`; do not edit.
 """A key that exists while its program runs."""
 
 from __future__ import annotations

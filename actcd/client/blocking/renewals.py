@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/renewals.py: change that one.
+# Generated from actcd/client/aio/renewals.py by `make generate`; do not edit.
 """The leases that a client renews.  It may have thousands, so they are scanned only when one may be due, or may end."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/renewer.py: change that one.
+# Generated from actcd/client/aio/renewer.py by `make generate`; do not edit.
 """The renewal of a client's leases in the background, and the report of lost ones."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/response_watch.py: change that one.
+# Generated from actcd/client/aio/response_watch.py by `make generate`; do not edit.
 """A watch that returns the server's whole responses, with their headers.  Internal: etcdctl's commands print them."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/retries.py: change that one.
+# Generated from actcd/client/aio/retries.py by `make generate`; do not edit.
 """Retries of work that lasts as long as the program, such as a watch: the pauses between them, and their log."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/route.py: change that one.
+# Generated from actcd/client/aio/route.py by `make generate`; do not edit.
 """Connections to the addresses of one endpoint.  A name can stand for several members, of which some do not serve."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/scout.py: change that one.
+# Generated from actcd/client/aio/scout.py by `make generate`; do not edit.
 """Connects to the next member in the background, while calls go on asking one that has no leader.
 
 Otherwise they would wait for the timeouts of dead machines, and notice late that their member has a leader again.

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/stream.py: change that one.
+# Generated from actcd/client/aio/stream.py by `make generate`; do not edit.
 """A call of any method with several responses."""
 
 from __future__ import annotations

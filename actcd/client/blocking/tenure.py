@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/tenure.py: change that one.
+# Generated from actcd/client/aio/tenure.py by `make generate`; do not edit.
 """The base of locks, semaphores and elections: each holder adds a key to a queue, and the oldest keys win."""
 
 from __future__ import annotations

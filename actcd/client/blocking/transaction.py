@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/transaction.py: change that one.
+# Generated from actcd/client/aio/transaction.py by `make generate`; do not edit.
 """Software transactions: functions that read and write keys, and run again after a conflict."""
 
 from __future__ import annotations

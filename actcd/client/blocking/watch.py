@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/watch.py: change that one.
+# Generated from actcd/client/aio/watch.py by `make generate`; do not edit.
 """Watches that resume after their last revision, at any member, and so miss no change."""
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/watch_streams.py: change that one.
+# Generated from actcd/client/aio/watch_streams.py by `make generate`; do not edit.
 """The Watch call that all watches of a client share.
 
 Proxies and servers limit the calls of a connection, often to 100.  A background thread requests the call's progress,

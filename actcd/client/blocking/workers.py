@@ -1,4 +1,4 @@
-# Made by tools/genclient.py of client/aio/workers.py: change that one.
+# Generated from actcd/client/aio/workers.py by `make generate`; do not edit.
 """The background threads of one client."""
 
 from __future__ import annotations
