@@ -17,8 +17,8 @@ def test_the_code_names_exactly_the_declared_families() -> None:
         path.read_text() for layer in COUNTERS for path in modules(layer) if path.name != "metric_families.py"
     )
     named = {name for name in NAME.findall(code) if not name.endswith("_")}
-    assert named == FAMILIES.keys()
+    assert named == FAMILIES.keys(), "declare each metric in services/http/metric_families.py"
 
 
 def test_families_are_sorted() -> None:
-    assert list(FAMILIES) == sorted(FAMILIES)
+    assert list(FAMILIES) == sorted(FAMILIES), "keep FAMILIES in alphabetical order"

@@ -141,7 +141,13 @@ NUMBERS = {
 DERIVED = {
     "Applier.minimum_lease_ttl_s": 3,
     "ClientListener.limits.receive_message_bytes_max": 1 << 20,
+    "LeaseActor.extend_s": 2,
+    "LeaseActor.pause_s": 1,
+    "MembershipActor.timeout_s": 9,
+    "PeerTransportActor.timeout_s": 9,
     "PeriodicSchedule.period_s": 3600,
+    "RaftActor.held_s_max": 9,
+    "RaftActor.tick_s": 0.04,
     "RaftNode.config.election_ticks": 50,
     "RaftNode.config.request_ticks": 225,
     "ServeActor.options.election_timeout_s": 2,
@@ -298,6 +304,14 @@ WITHOUT_EFFECT = {
     "discovery-fallback",  # only its default is supported
 }
 
+SILENT_WITHOUT_EFFECT = {
+    "client-key-file": "client-cert-file warns for both",
+    "discovery-fallback": "only its default is supported",
+    "logger": "other values than its default are refused",
+    "socket-reuse-address": "listeners always have this option, as in Go",
+}
+"""The reasons why these settings need no warning."""
+
 GATE_DEFAULTS = {gate.name: gate.default for gate in GATES}
 
 
@@ -351,7 +365,12 @@ def node(monkeypatch):
 
 def test_each_setting_has_a_check_or_no_effect():
     checked = {*NUMBERS, *SWITCHES, *TEXTS, *SEATS, *DISCOVERY_V3, *DISCOVERY_V2, *covered_by(OWN_TESTS)}
-    assert checked == {*BY_NAME, *GATE_DEFAULTS} - WITHOUT_EFFECT
+    assert checked == {*BY_NAME, *GATE_DEFAULTS} - WITHOUT_EFFECT, "give each new setting a row in a table of this file"
+
+
+def test_a_setting_without_effect_warns():
+    silent = {name for name in WITHOUT_EFFECT & BY_NAME.keys() if BY_NAME[name].setting.note is None}
+    assert silent == SILENT_WITHOUT_EFFECT.keys()
 
 
 def test_each_number_arrives_at_the_first_start_and_at_a_restart(node):
