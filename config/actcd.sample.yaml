@@ -1,7 +1,9 @@
+# Generated from config/schema.py by `make generate`; do not edit.
+#
 # Every setting of actcd that a file can hold, with its meaning and its default.
 #
-# To change a setting, remove the '#' directly before its key, and for keys inside an object also the one before the
-# object's name. Check the file with: actcd check-config FILE. Then start with: actcd --config-file FILE.
+# To change a setting in a copy of this file, remove the '#' directly before its key, and for keys inside an object also
+# the one before the object's name. Check the file with: actcd check-config FILE. Start with: actcd --config-file FILE.
 #
 # Beside a file, flags and environment variables are ignored, except --name or ETCD_NAME to select an entry of members.
 # Lists of URLs are separated by commas.

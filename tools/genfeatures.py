@@ -1,17 +1,31 @@
-"""Generate docs/compatibility.md: the whole interface of etcd 3.7, and its state in actcd.
+"""The text of docs/compatibility.md: the whole interface of etcd 3.7, and its state in actcd.
 
-``python -m tools.genfeatures`` writes the page.  etcd's interface is listed in tools/etcd_3_7.json.  actcd's comes from
-the routes, settings, feature gates and metrics that the server itself uses.
+etcd's interface is listed in tools/etcd_3_7.json.  actcd's comes from the routes, settings, feature gates and metrics
+that the server itself uses.
 """
 
 from __future__ import annotations
 
 import json
-import sys
 import textwrap
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+from actcd.cli.client.options import GLOBAL, from_variables, variable_of
+from actcd.cli.client.program import commands
+from actcd.cli.client.watch import END_VARIABLE, KEY_VARIABLE
+from actcd.cli.tools.programs import TOOLS
+from actcd.config.deprecated import RETIRED_FLAGS
+from actcd.config.feature_gates import GATES
+from actcd.config.flags import FLAG_NAMES
+from actcd.config.schema import BY_NAME
+from actcd.core.version import SERVER_VERSION
+from actcd.daemon.process.metrics import STAYING_EMPTY, STAYING_ZERO, STAYING_ZERO_BY_ACTION
+from actcd.services.gateway.handler import PATHS
+from actcd.services.http.metric_families import FAMILIES
+from actcd.services.routes import client_routes
+from tests.support.fake_node import FakeNode
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -19,23 +33,6 @@ if TYPE_CHECKING:
     from actcd.cli.tools.commands import Command, Option
 
 ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))  # so that it runs from a checkout that is not installed
-
-from actcd.cli.client.options import GLOBAL, from_variables, variable_of  # noqa: E402
-from actcd.cli.client.program import commands  # noqa: E402
-from actcd.cli.client.watch import END_VARIABLE, KEY_VARIABLE  # noqa: E402
-from actcd.cli.tools.programs import TOOLS  # noqa: E402
-from actcd.config.deprecated import RETIRED_FLAGS  # noqa: E402
-from actcd.config.feature_gates import GATES  # noqa: E402
-from actcd.config.flags import FLAG_NAMES  # noqa: E402 - needs the path above
-from actcd.config.schema import BY_NAME  # noqa: E402
-from actcd.core.version import SERVER_VERSION  # noqa: E402
-from actcd.daemon.process.metrics import STAYING_EMPTY, STAYING_ZERO, STAYING_ZERO_BY_ACTION  # noqa: E402
-from actcd.services.gateway.handler import PATHS  # noqa: E402
-from actcd.services.http.metric_families import FAMILIES  # noqa: E402
-from actcd.services.routes import client_routes  # noqa: E402
-from tests.support.fake_node import FakeNode  # noqa: E402
-
 PAGE = ROOT / "docs" / "compatibility.md"
 ETCD = ROOT / "tools" / "etcd_3_7.json"
 
@@ -292,7 +289,7 @@ def page() -> str:
     missing_rpcs = [name for name, state in rpc_rows(etcd["rpcs"]) if state == NOT_YET]
     parts = [
         "# Compatibility with etcd 3.7\n\nThis page compares actcd with the whole interface of ",
-        f"{etcd['source']}. `python -m tools.genfeatures` generates it from the tables that the server uses.\n\n",
+        f"{etcd['source']}.\n\n",
         f"actcd reports the version {SERVER_VERSION} to clients, which enable features by it. ",
         f"Of that release's RPCs, {', '.join(f'`{name}`' for name in missing_rpcs)} are missing.\n\n"
         if missing_rpcs
@@ -309,12 +306,3 @@ def page() -> str:
     parts.append(_SYNTAX)
     parts.extend(section(*table) for table in tables)
     return "".join(parts)
-
-
-def main() -> int:
-    PAGE.write_text(page())
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())

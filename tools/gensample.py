@@ -1,30 +1,25 @@
-"""Generate config/actcd.sample.yaml from the schema, or check that it is current.
-
-``python tools/gensample.py`` writes the file; ``--check`` exits with 1 if it differs.
-"""
+"""The text of config/actcd.sample.yaml, from the schema."""
 
 from __future__ import annotations
 
-import sys
 import textwrap
 from itertools import groupby
 from pathlib import Path
 
 import yaml
 
+from actcd.config.schema import DECLARED, Declared
+from actcd.config.value_types import DURATION_S
+from tools.generated import notice
+
 ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))  # so that it runs from a checkout that is not installed
-
-from actcd.config.schema import DECLARED, Declared  # noqa: E402 - needs the path above
-from actcd.config.value_types import DURATION_S  # noqa: E402 - needs the path above
-
 SAMPLE = ROOT / "config" / "actcd.sample.yaml"
 WIDTH = 116
 HEAD = """\
 # Every setting of actcd that a file can hold, with its meaning and its default.
 #
-# To change a setting, remove the '#' directly before its key, and for keys inside an object also the one before the
-# object's name. Check the file with: actcd check-config FILE. Then start with: actcd --config-file FILE.
+# To change a setting in a copy of this file, remove the '#' directly before its key, and for keys inside an object also
+# the one before the object's name. Check the file with: actcd check-config FILE. Start with: actcd --config-file FILE.
 #
 # Beside a file, flags and environment variables are ignored, except --name or ETCD_NAME to select an entry of members.
 # Lists of URLs are separated by commas.
@@ -34,7 +29,7 @@ HEAD = """\
 
 def sample() -> str:
     in_file = [declared for declared in DECLARED if declared.setting.file_path]
-    parts = [HEAD]
+    parts = [f"# {notice('config/schema.py')}\n#\n", HEAD]
     for title, group in groupby(in_file, key=lambda declared: declared.title):
         parts.append(f"\n# {title}\n\n")
         parts.append(_section(list(group)))
@@ -72,15 +67,3 @@ def _entry(declared: Declared) -> str:
     value = yaml.safe_dump(setting.kind.to_file(setting.default), width=1000, default_flow_style=True)
     value = value.removesuffix("\n").removesuffix("\n...")  # the end marker of a document with a single scalar
     return f"{prose}\n#{indent}{setting.file_path[-1]}: {value}"
-
-
-def main() -> None:
-    fresh = sample()
-    if "--check" not in sys.argv[1:]:
-        SAMPLE.write_text(fresh, encoding="utf-8")
-    elif SAMPLE.read_text(encoding="utf-8") != fresh:
-        sys.exit("config/actcd.sample.yaml is stale, run 'python tools/gensample.py'")
-
-
-if __name__ == "__main__":
-    main()

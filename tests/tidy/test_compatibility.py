@@ -4,12 +4,7 @@ from __future__ import annotations
 
 import json
 
-from tools.genfeatures import ETCD, ETCDCTL, NOT_YET, PAGE, SECTIONS, WORKS, page, section
-
-
-def test_the_page_is_fresh() -> None:
-    """An outdated table would promise removed features, or lack new ones."""
-    assert PAGE.read_text() == page(), "run: python -m tools.genfeatures"
+from tools.genfeatures import ETCD, ETCDCTL, NOT_YET, SECTIONS, WORKS, section
 
 
 def test_a_section_has_each_difference_once_and_then_the_names_that_work():

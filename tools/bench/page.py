@@ -1,4 +1,4 @@
-"""Write the benchmark's data into the documents: the marked parts of docs/benchmark.md and README.md, and the chart."""
+"""Write the benchmark's data into the documents: the marked parts of its two pages and of README.md, and the chart."""
 
 import re
 import statistics
@@ -10,12 +10,18 @@ from typing import Final, NamedTuple
 from tools.bench import chart, cloud
 from tools.bench.page_data import DOCS, FAULTS, SPEED, Figure, Results, load
 from tools.bench.report import number
+from tools.generated import filled
+
+README: Final = DOCS.parent / "README.md"
+GUIDE: Final = DOCS / "benchmark.md"
+TABLES: Final = DOCS / "reference" / "benchmark.md"
 
 IN_CLUSTER: Final = "3 members"
 FLOORS: Final = {cloud.FLOOR.format(sync_ms): sync_ms for sync_ms in cloud.SYNCS_MS}
 """Figures of the machine, not of a server."""
 OWN_TABLES: Final = ("connections", "restores", "lists")
 """Rows that each have a table of their own."""
+TOPICS_IN_README: Final = 3
 
 
 class Topic(NamedTuple):
@@ -121,7 +127,7 @@ def _actcd(results: Results, figures: Iterable[Figure]) -> str:
 
 
 def _summary(speed: Results, losses: Mapping[Topic, Sequence[Figure]]) -> str:
-    """Return the table of the headline figures, their conditions, and the topics in which etcd is ahead."""
+    """Return the table of the headline figures, their conditions, and a sentence on where etcd is ahead."""
     by_name = {figure.name: figure for figure in speed.figures}
     sync_ms = cloud.SYNCS_MS[0]
     puts = by_name[cloud.PUTS.format(sync_ms)]
@@ -135,21 +141,21 @@ def _summary(speed: Results, losses: Mapping[Topic, Sequence[Figure]]) -> str:
     rows = [
         [f"three members, TLS, {sync_ms} ms per fsync", actcd, f"etcd {conditions.etcd}", "factor"],
         ["---", *["---:"] * 3],
-        *([title, _median(each.actcd), _median(each.etcd), _factors(each)[0]] for title, each in headlines.items()),
+        *([title, _median(each.actcd), _median(each.etcd), f"{each.factor:.1f}"] for title, each in headlines.items()),
     ]
     text = (
-        f"{_markdown(rows)}\n\nCompare by the factor, the median ratio of paired runs: above 1, actcd is better. "
-        "The other columns are medians that may come from different rounds.\n"
+        f"{_markdown(rows)}\n\nThe factor is the median ratio of paired runs: above 1, actcd is better.\n"
         f"All servers and clients shared {conditions.processors} CPUs. "
         f"etcd can use more, but no run had more than {max(each.processors for each in speed.rows.values())}."
     )
-    if not losses:
-        return text
-    leads = [f"- {topic.title}{_lead(topic, figures)}" for topic, figures in losses.items()]
-    heading = (
-        "etcd is ahead in the following; [the benchmark](docs/benchmark.md#where-etcd-is-ahead) gives the reasons:"
-    )
-    return "\n".join([text, "", heading, "", *leads])
+    return f"{text}\n{_largest_losses(losses)}" if losses else text
+
+
+def _largest_losses(losses: Mapping[Topic, Sequence[Figure]]) -> str:
+    """Return one sentence with the number of topics in which etcd is ahead, and its largest leads."""
+    largest = [f"{topic.title}{_lead(topic, figures)}" for topic, figures in losses.items()][:TOPICS_IN_README]
+    count = "one area" if len(losses) == 1 else f"{len(losses)} areas"
+    return f"etcd is ahead in [{count}](docs/benchmark.md#where-etcd-is-ahead), most of all in: {'; '.join(largest)}."
 
 
 def _leads(topic: Topic, figures: Iterable[Figure]) -> list[float]:
@@ -162,9 +168,14 @@ def _lead(topic: Topic, figures: Iterable[Figure]) -> str:
     leads = _leads(topic, figures)
     if not leads:
         return ""
-    lowest = f"{min(leads):.2f}"
-    highest = f"{max(leads):.2f}"
+    lowest = _rounded(min(leads))
+    highest = _rounded(max(leads))
     return f" ({highest} times)" if lowest == highest else f" ({lowest} to {highest} times)"
+
+
+def _rounded(lead: float) -> str:
+    """Leads differ by a fifth between runs, so further digits would be noise."""
+    return f"{lead:.0f}" if lead >= 3 else f"{lead:.1f}"
 
 
 def _list(losses: Mapping[Topic, Sequence[Figure]]) -> str:
@@ -233,43 +244,34 @@ def _conditions(results: Results) -> str:
     return "\n".join([*lines, f"All {'other ' if others else ''}rows had {usual}."])
 
 
-def _filled(path: Path, parts: Mapping[str, str]) -> str:
-    """Return the text of *path*, with each part between its marks."""
-    text = path.read_text()
-    for name, part in parts.items():
-        begin, end = f"<!-- begin {name} -->", f"<!-- end {name} -->"
-        text = text[: text.index(begin) + len(begin)] + f"\n\n{part}\n\n" + text[text.index(end) :]
-    return text
-
-
 def _grpcio(speed: Results) -> str:
     factors = {each.row: each.factor for each in speed.figures}
     return (
-        f"One member with that file serves {factors['grpcio']:.1f} times etcd's puts, {factors['grpcio-ranges']:.1f} "
-        f"times its reads, and {factors['grpcio-watch']:.1f} times its watch events."
+        f"One member with `config/threads-grpcio.yaml` serves {factors['grpcio']:.1f} times etcd's puts, "
+        f"{factors['grpcio-ranges']:.1f} times its reads, and {factors['grpcio-watch']:.1f} times its watch events."
     )
 
 
 def documents(speed: Results, faults: Results) -> Mapping[Path, str]:
     """Return the content that each document must have."""
-    page, readme, figures = DOCS / "benchmark.md", DOCS.parent / "README.md", _compared(speed)
+    figures = _compared(speed)
     cluster = [each for each in figures if IN_CLUSTER in each.name]
     single = [each for each in figures if each not in cluster and each.row not in OWN_TABLES]
     losses = _losses([*figures, *faults.figures])
-    parts = {
+    tables = {
         "cluster": f"{_speed_table(speed, cluster)}\n\n{_floors(speed)}",
         "single": _speed_table(speed, single),
         **{row: _speed_table(speed, [each for each in figures if each.row == row]) for row in OWN_TABLES},
-        "behind": _list(losses),
         "run": _conditions(speed),
         "faults": _faults_table(faults),
         "fault runs": _conditions(faults),
     }
     bars = {each.name: each.factor for each in figures if each.winner and each.factor}
     return {
-        page: _filled(page, parts),
-        readme: _filled(readme, {"summary": _summary(speed, losses), "grpcio": _grpcio(speed)}),
-        page.with_suffix(".svg"): chart.draw(bars),
+        README: filled(README, {"summary": _summary(speed, losses)}),
+        GUIDE: filled(GUIDE, {"behind": _list(losses), "grpcio": _grpcio(speed)}),
+        TABLES: filled(TABLES, tables),
+        GUIDE.with_suffix(".svg"): chart.draw(bars),
     }
 
 

@@ -1,1 +1,1 @@
-"""The parts of the manual that `make docs` generates."""
+"""The manual's generated reference, and the hooks that build its site."""

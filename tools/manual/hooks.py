@@ -1,4 +1,4 @@
-"""MkDocs' hooks: they add what lies outside docs/, and fill in the generated reference.
+"""MkDocs' hooks: they add what lies outside docs/.
 
 Documents link to each other and to source files by their paths in the repository, so that they can be read there.
 On the site, each linked file becomes a page. A link to a missing file stays as it is, and fails the build.
@@ -6,17 +6,12 @@ On the site, each linked file becomes a page. A link to a missing file stays as 
 
 import os
 import re
-import sys
 from pathlib import Path
 from typing import Any, Final
 
 from mkdocs.structure.files import File, InclusionLevel
 
 ROOT: Final = Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT))  # MkDocs loads this file by its path
-
-from tools.manual import reference  # noqa: E402 - needs the path above
-
 DOCS: Final = ROOT / "docs"
 PAGES: Final = {
     ROOT / "README.md": "quick-start.md",
@@ -24,11 +19,6 @@ PAGES: Final = {
     ROOT / "CONTRIBUTING.md": "contributing.md",
     ROOT / "CHANGELOG.md": "changelog.md",
     ROOT / "SECURITY.md": "security.md",
-}
-GENERATED: Final = {
-    "<!-- settings -->": reference.settings,
-    "<!-- commands -->": reference.commands,
-    "<!-- metrics -->": reference.metrics,
 }
 LINK: Final = re.compile(r"(?<=\]\()(?!\w+:|#)[^)#\s]+")
 """The path of a link to a file, without its anchor."""
@@ -52,10 +42,7 @@ def _text(path: Path) -> str:
     text = re.sub(r"(?m)^(\$ .*\n)(?=>>> )", r"\1```\n\n```pycon\n", path.read_text())
     if path == ROOT / "README.md":  # the start page has its introduction, and the navigation its list of pages
         return "# Quick start" + text.partition("## Quick start")[2].partition("## Documentation")[0]
-    for mark, generate in GENERATED.items():
-        if mark in text:
-            text = text.replace(mark, generate())
-    return text
+    return re.sub(r"\A<!-- Generated .*\n\n", "", text)  # MkDocs takes a page's title from its first line
 
 
 def _linked(text: str, document: Path, uri: str, sources: set[Path]) -> str:

@@ -1,25 +1,60 @@
-"""The reference of settings, commands and metrics as Markdown, from the declarations that the program itself uses."""
+"""The reference of settings, commands, metrics and the log's rates, from the declarations that the program uses."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import groupby
 from textwrap import dedent
+from typing import Final
 
-from actcd.cli.tools.commands import Command, help_of
+from actcd.cli.client.options import GLOBAL
+from actcd.cli.tools.commands import Command, help_of, option_lines
 from actcd.cli.tools.programs import program
 from actcd.config.schema import DECLARED
 from actcd.config.setting import Setting
+from actcd.core.log_rates import RATES
 from actcd.services.http.metric_families import FAMILIES
+
+SETTINGS: Final = """\
+# Settings
+
+A member takes its settings either from the file of `--config-file`, or from flags and environment variables.
+[Configuring a member](../operating.md) explains how.
+The [sample file](../../config/actcd.sample.yaml) has all keys, and `actcd help flags` prints all flags."""
+
+COMMANDS: Final = """\
+# Commands
+
+Without a command, `actcd` starts a member with its [settings](settings.md).
+Commands that are also in etcdctl have its flags and output, and work with any etcd.
+`actcd COMMAND --help` prints the same text as this page."""
+
+COMMON_FLAGS: Final = """\
+## Common flags
+
+Commands that connect to a member as a client take these flags.
+Each has a variable: `--dial-timeout` is `ETCDCTL_DIAL_TIMEOUT`."""
+
+METRICS: Final = """\
+# Metrics
+
+`/metrics` serves the metrics below, and [Monitoring](../monitoring.md) says which to look at first.
+A metric of a feature that is off is missing."""
+
+ETCDS_METRICS: Final = """\
+## etcd's metrics
+
+These have etcd's names, types and labels, so that its dashboards and alerts work.
+[Compatibility](../compatibility.md#metrics) lists those that are missing, always zero, or served only by the proxy."""
 
 
 def settings() -> str:
-    lines = []
+    blocks = [SETTINGS]
     for title, group in groupby(DECLARED, key=lambda declared: declared.title):
-        lines.append(f"## {title}")
+        blocks.append(f"## {title}")
         for declared in group:
-            lines += _setting(declared.setting)
-    return "\n\n".join(lines)
+            blocks += _setting(declared.setting)
+    return _page(blocks)
 
 
 def _setting(setting: Setting) -> list[str]:
@@ -30,62 +65,86 @@ def _setting(setting: Setting) -> list[str]:
         "Flag": setting.flag and f"`--{setting.name}`",
         "Variable": setting.flag and f"`{setting.variable}`",
     }
-    notes = f" Note: {setting.note}." if setting.note else ""
+    notes = f" Note: {setting.note.removesuffix('.')}." if setting.note else ""
     notes += " A running member follows changes in the file." if setting.reloads else ""
     shown = " · ".join(f"{name}: {fact}" for name, fact in facts.items() if fact)
     return [f"### {setting.name}", _as_text(setting.meaning + notes), shown]
 
 
-def _as_text(text: str) -> str:
-    """Escape the characters that Markdown would interpret, except in code."""
-    return re.sub(r"`[^`]*`|[<*_\[]", lambda found: found[0] if len(found[0]) > 1 else f"&#{ord(found[0])};", text)
-
-
 def metrics() -> str:
+    own = [name for name in FAMILIES if name.startswith("actcd_")]
+    etcds = [name for name in FAMILIES if name not in own]
+    return _page([METRICS, "## actcd's own metrics", _families(own), ETCDS_METRICS, _families(etcds)])
+
+
+def _families(names: Iterable[str]) -> str:
     lines = []
-    for name, family in FAMILIES.items():
-        if name.startswith("actcd_"):
-            labels = ", ".join(f"`{label}`" for label in family.labels)
-            lines.append(f"`{name}` ({family.kind}{labels and f'; by {labels}'})\n:   {_as_text(family.text)}")
-    return "\n\n".join(lines)
+    for name in sorted(names):
+        family = FAMILIES[name]
+        labels = f"; by {_listed(family.labels)}" if family.labels else ""
+        lines.append(f"- `{name}` ({family.kind}{labels}): {_as_text(family.text)}")
+    return "\n".join(lines)
+
+
+def rates() -> str:
+    """Return the table of the events whose rate is limited."""
+    lines = ["| event | lines at once | then one in | subject |", "|---|---:|---:|---|"]
+    for event, rate in sorted(RATES.items()):
+        lines.append(f"| `{event}` | {rate.burst} | {rate.interval_s:g} s | {', '.join(rate.subject)} |")
+    return "\n".join(lines)
 
 
 def commands() -> str:
+    common = "\n".join(option_lines("Flags", GLOBAL))
+    blocks = [COMMANDS, COMMON_FLAGS, _entries(common)]
     every = sorted(program().commands, key=lambda command: command.name)
-    lines = (line for command in every for line in _command(command, f"actcd {command.name}"))
-    return "\n\n".join(_without_repeated_headings(lines))
-
-
-def _without_repeated_headings(lines: Iterator[str]) -> Iterator[str]:
-    """Keep commands of the same name under one heading: `defrag` has a form for running and for stopped members."""
-    seen: set[str] = set()
-    for line in lines:
-        if line not in seen:
-            yield line
-        if line.startswith("#"):
-            seen.add(line)
+    # `defrag` is declared twice: for running members, and for a stopped one.
+    for name, forms in groupby(every, key=lambda command: command.name):
+        blocks.append(f"## {name}")
+        for form in forms:
+            blocks += _command(form, name)
+    return _page(blocks)
 
 
 def _command(command: Command, path: str) -> Iterator[str]:
-    yield f"{'##' if path.count(' ') == 1 else '###'} {path.removeprefix('actcd ')}"
     yield _as_text(command.meaning)
     for below in command.commands:
+        yield f"### {path} {below.name}"
         yield from _command(below, f"{path} {below.name}")
-    if not command.commands:
-        usage, *sections = re.split(r"\n{2,}", help_of(replace(command, meaning=""), path).strip())
-        yield f"```text\n{usage.removeprefix('Usage: ')}\n```"
-        yield from map(_section, sections)
+    if command.commands:
+        return
+    unlisted = tuple(option for option in command.shared if option not in GLOBAL)
+    own = replace(command, meaning="", options=command.options + unlisted, shared=())
+    usage, *sections = re.split(r"\n{2,}", help_of(own, f"actcd {path}").strip())
+    yield f"```text\n{usage.removeprefix('Usage: ')}\n```"
+    yield from map(_section, sections)
+    if unlisted != command.shared:
+        yield "The [common flags](#common-flags) apply, too."
 
 
 def _section(text: str) -> str:
     """Convert a section of a command's help, so that its lines can be wrapped to any width."""
-    title, _, body = ("", "", text) if text.startswith(" ") else text.partition(":\n")
+    title, _, body = text.partition(":\n")
     if title == "Examples":
         return f"Examples:\n\n```sh\n{dedent(body)}\n```"
-    entries = "\n\n".join(
-        f"`{name}`\n:   {_as_text(' '.join(meaning.split()))}"
-        for name, meaning in re.findall(r"^  (\S.*)((?:\n {6}.*)*)", body, re.MULTILINE)
-    )
-    if title == "Common flags":
-        return f'<details markdown="1"><summary>{title}</summary>\n\n{entries}\n\n</details>'
-    return entries
+    return _entries(text) or _as_text(text)
+
+
+def _entries(text: str) -> str:
+    """Return the words or flags in a section of the help as a list."""
+    entries = re.findall(r"^  (\S.*)((?:\n {6}.*)*)", text, re.MULTILINE)
+    return "\n".join(f"- `{name}`: {_as_text(' '.join(meaning.split()))}".rstrip(": ") for name, meaning in entries)
+
+
+def _as_text(text: str) -> str:
+    """Escape the characters that Markdown would interpret, except in code. An underscore within a word is plain."""
+    escapes = {"<": "&lt;", "*": r"\*", "[": r"\[", "_": r"\_"}
+    return re.sub(r"`[^`]*`|[<*\[]|\b_", lambda found: escapes.get(found[0], found[0]), text)
+
+
+def _listed(names: Iterable[str]) -> str:
+    return ", ".join(f"`{name}`" for name in names)
+
+
+def _page(blocks: Iterable[str]) -> str:
+    return "\n\n".join(blocks) + "\n"

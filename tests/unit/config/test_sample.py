@@ -24,11 +24,6 @@ def uncommented() -> str:
     return re.sub(r"^#(?! \S|\n)", "", sample(), flags=re.MULTILINE)
 
 
-def test_sample_is_fresh() -> None:
-    """The file in the repository matches the schema."""
-    assert SAMPLE.read_text(encoding="utf-8") == sample()
-
-
 @pytest.mark.parametrize("text", [sample(), uncommented()], ids=["as it is", "every key set"])
 def test_sample_loads_as_the_defaults(text: str) -> None:
     """The sample shows the defaults, so it changes nothing, as it is or with all its keys set."""
