@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.tidy.named_tests import NAMED, names_in
 from tests.tidy.sources import ROOT
 
-DOCUMENT = ROOT / "docs" / "advisories.md"
+DOCUMENT = ROOT / "docs" / "internals" / "advisories.md"
 
 
 def rows() -> dict[str, list[tuple[str, str]]]:

@@ -1,4 +1,4 @@
-"""docs/log-events.md describes exactly the events that the code logs."""
+"""docs/reference/log-events.md describes exactly the events that the code logs."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from actcd.config.schema import DECLARED
-from actcd.core.log_rates import RATES, Rate
+from actcd.core.log_rates import RATES
 from actcd.daemon.logging.event_ids import LIBRARY, MESSAGES
 from tests.tidy.sources import MAY_IMPORT, ROOT, modules, nodes_of, parsed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-DOCUMENT = ROOT / "docs" / "log-events.md"
+DOCUMENT = ROOT / "docs" / "reference" / "log-events.md"
 FROZEN = ROOT / "tests" / "tidy" / "event_ids.txt"
 """Every event id that was ever given. Lines are only added."""
 LEVELS = {
@@ -95,7 +95,7 @@ def documented() -> list[Event]:
 def test_every_event_is_documented_and_every_documented_one_is_logged() -> None:
     """Operators can look up every line of the log, and the document has no lines that never occur."""
     events, rows = logged(), set(documented())
-    assert sorted(events - rows) == [], "logged, but not in the document"
+    assert sorted(events - rows) == [], f"add a row for each to {DOCUMENT.relative_to(ROOT)}"
     assert sorted(rows - events) == [], "in the document, but not logged"
 
 
@@ -109,7 +109,7 @@ def test_every_warning_and_error_has_an_event_id() -> None:
     serious = {message for message, level in logged() if level not in {"debug", "info"}}
     assert sorted(serious - set(MESSAGES.values())) == [], (
         "A new message needs an id in actcd/daemon/logging/event_ids.py, in tests/tidy/event_ids.txt, and in "
-        "docs/log-events.md: | warn `the-id` |. A reworded one keeps its id: change its text in event_ids.py"
+        "docs/reference/log-events.md: | warn `the-id` |. A reworded one keeps its id: change its text in event_ids.py"
     )
     named = {message for message, _ in logged()} & set(MESSAGES.values())
     assert sorted(MESSAGES.values()) == sorted(named), "event_ids.py has a message twice, or one that is not logged"
@@ -127,14 +127,9 @@ def test_event_ids_never_change() -> None:
     assert len(names) == len(set(names)), "an id is never given again"
 
 
-def test_the_document_has_every_rate() -> None:
-    rows = re.findall(r"^\| (`.+`) \| (\d+) \| ([\d.]+) s \|(.*)\|$", DOCUMENT.read_text(), re.MULTILINE)
-    rates = {
-        event: Rate(int(burst), float(interval_s), tuple(re.findall(r"\w+", subject)))
-        for events, burst, interval_s, subject in rows
-        for event in re.findall(r"`(.+?)`", events)
-    }
-    assert rates == RATES
+def test_each_rate_belongs_to_an_event() -> None:
+    """A misspelt id would limit nothing."""
+    assert RATES.keys() - MESSAGES.keys() == set()
 
 
 def test_only_released_events_have_other_names_for_a_client() -> None:

@@ -1,7 +1,7 @@
 """The `event` of each warning, error and change of leader in the log. Operators alert on them, so none ever changes.
 
-A message may be reworded: change it here, at its call, and in docs/log-events.md. tests/tidy/test_log_events.py checks
-all three.
+A message may be reworded: change it here, at its call, and in docs/reference/log-events.md.
+tests/tidy/test_log_events.py checks all three.
 """
 
 from __future__ import annotations

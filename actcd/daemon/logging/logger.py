@@ -2,7 +2,7 @@
 
 Each line has the keys ``level ts caller msg``, for warnings and errors ``event``, then the fields, as JSON or (for a
 terminal) separated by tabs.  Fields with names such as password, token or value are redacted, as are recognizable
-secrets in any text.  The messages are literals at their call sites, and are listed in docs/log-events.md.
+secrets in any text.  The messages are literals at their call sites, and are listed in docs/reference/log-events.md.
 """
 
 from __future__ import annotations
