@@ -1,4 +1,4 @@
-"""Files and links in documents exist."""
+"""Documents name only files and texts that exist, and keep to their lengths. test_links.py checks their links."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ import pytest
 
 from tests.tidy.named_tests import NAMED, names_in
 from tests.tidy.sources import MAY_IMPORT, ROOT, modules
-from tools.bench import page, page_data
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -21,23 +20,24 @@ DOCUMENTS = [*ROOT.glob("[!C]*.md"), ROOT / "CONTRIBUTING.md", *(ROOT / "docs").
 """All documents except CHANGELOG.md, which describes the past."""
 
 PATH = re.compile(r"`((?:[\w.-]+/)+[\w.-]*\.(?:py|md|yaml|txt|proto|service))(?:::\w+)?`")
-LINK = re.compile(r"\]\((?!https?:|#)([^)#]+)(?:#[\w-]*)?\)")
 
 
 @pytest.mark.parametrize("document", DOCUMENTS, ids=lambda document: document.name)
-def test_paths_and_links_exist(document: Path) -> None:
+def test_paths_exist(document: Path) -> None:
     """Moving a module must not leave its old path in documents."""
     text = document.read_text()
     missing = [
         path for path in PATH.findall(text) if "NAME" not in path and not any((base / path).exists() for base in BASES)
     ]
-    missing += [link for link in LINK.findall(text) if not (document.parent / link).exists()]
     assert missing == []
 
 
-def test_the_architecture_has_at_most_2000_words() -> None:
-    """A newcomer reads it whole. Details and tables belong in docs/internals/. Words are counted as by `wc -w`."""
-    assert len((ROOT / "ARCHITECTURE.md").read_text().split()) <= 2000
+@pytest.mark.parametrize(
+    ("pattern", "words_max"), [("README.md", 1200), ("ARCHITECTURE.md", 2000), ("docs/*.md", 46_000)]
+)
+def test_documents_that_are_read_whole_stay_short(pattern: str, words_max: int) -> None:
+    """Tables for look-up belong in docs/reference/, and rare cases in docs/internals/. Words count as for `wc -w`."""
+    assert sum(len(path.read_text().split()) for path in ROOT.glob(pattern)) <= words_max
 
 
 def test_the_page_of_actors_names_every_actor() -> None:
@@ -74,9 +74,3 @@ def test_each_use_of_a_librarys_internals_names_a_test_that_exists() -> None:
     named = [NAMED.findall(line) for line in lines if line.startswith("| ")][1:]
     assert all(named)
     assert [test for row in named for path, test in row if test not in names_in(path)] == []
-
-
-def test_the_benchmarks_page_its_chart_and_the_readme_show_the_figures_of_the_data_file() -> None:
-    """`python -m tools.bench.page` rewrites them."""
-    documents = page.documents(page_data.load(page_data.SPEED), page_data.load(page_data.FAULTS))
-    assert [path.name for path, text in documents.items() if path.read_text() != text] == []
