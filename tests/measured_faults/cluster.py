@@ -68,9 +68,6 @@ class Member(MachineMember):
             finally:
                 writer.close()
 
-    def processor_s(self):
-        return time.clock_gettime(~self.process.pid << 3 | 2)  # the clock of that process
-
 
 class Cluster:
     def __init__(self, commands, act, folder):
@@ -107,13 +104,6 @@ class Cluster:
         await to_thread(self.links.set, pairs, **settings)
         await sleep(ILL_S)
         await to_thread(self.links.set, pairs)
-
-    async def pause(self, members, seconds):
-        for member in members:
-            member.process.send_signal(signal.SIGSTOP)
-        await sleep(seconds)
-        for member in members:
-            member.process.send_signal(signal.SIGCONT)
 
     async def restart(self, member):
         began = now()

@@ -122,11 +122,9 @@ class _FileSystem(_Server):
         except OSError as failure:
             error = failure.errno
         if name == "sync":
-            self.count(name)
             when = time.monotonic() + self.settings.get("sync_s", 0)
         elif name in ("read", "write"):
             (size,) = struct.unpack_from("I", request, 56)
-            self.count(name)
             self.count(name + "_bytes", size)
             cost = max(1 / self.settings.get("iops", 1e12), size / self.settings.get("bytes_per_s", 1e15))
             when = self.free = max(self.free, time.monotonic()) + cost

@@ -126,7 +126,7 @@ def evict(pid, folder):
                 continue
             os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED) if last else os.fsync(descriptor)
             os.close(descriptor)
-        if pid and not last:
+        if not last:
             process = os.pidfd_open(pid)
             for line in Path(f"/proc/{pid}/maps").read_text().splitlines():
                 if str(folder) in line:
