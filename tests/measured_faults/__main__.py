@@ -23,7 +23,10 @@ from tests.measured_faults.scenarios import SCENARIOS
 
 
 async def main(server, name):
-    folder, began, code, cluster = Path(tempfile.mkdtemp(prefix="sick-")), now(), 1, None
+    folder = Path(tempfile.mkdtemp(prefix="sick-"))
+    began = now()
+    code = 1
+    cluster = None
     run("mount", "-t", "tmpfs", "-o", "size=8G", "sick", folder)
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, asyncio.current_task().cancel)

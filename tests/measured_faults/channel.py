@@ -18,8 +18,15 @@ class RpcError(Exception):
 
 class _Connection(asyncio.Protocol):
     def connection_made(self, transport):
-        self.transport, self.buffer, self.streams, self.decoder = transport, bytearray(), {}, hpack.Decoder()
-        self.last, self.window, self.initial, self.usable, self.widened = -1, 65535, 65535, True, asyncio.Event()
+        self.transport = transport
+        self.buffer = bytearray()
+        self.decoder = hpack.Decoder()
+        self.streams = {}
+        self.last = -1  # the number of the newest stream
+        self.window = 65535
+        self.initial = 65535  # the window of a new stream
+        self.widened = asyncio.Event()
+        self.usable = True
         transport.write(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0, struct.pack(">HI", 4, LARGE)))
         self.send(frame(WINDOW, 0, 0, LARGE.to_bytes(4)))
 
@@ -65,13 +72,11 @@ class _Connection(asyncio.Protocol):
 
 class _Stream:
     def __init__(self, connection, head, decode):
-        self.connection, self.decode, self.answers, self.buffer, self.window = (
-            connection,
-            decode,
-            asyncio.Queue(),
-            bytearray(),
-            0,
-        )
+        self.connection = connection
+        self.decode = decode
+        self.answers = asyncio.Queue()
+        self.buffer = bytearray()
+        self.window = 0  # in addition to the connection's initial window
         self.number = connection.last = connection.last + 2
         connection.streams[self.number] = self
         self.unsent = frame(HEADERS, 4, self.number, head)
@@ -87,7 +92,9 @@ class _Stream:
         while data:
             if (size := min(len(data), 16384, connection.window, connection.initial + self.window)) > 0:
                 self.unsent += frame(DATA, last and size == len(data), self.number, data[:size])
-                data, self.window, connection.window = data[size:], self.window - size, connection.window - size
+                data = data[size:]
+                self.window -= size
+                connection.window -= size
             connection.send(self.unsent)
             self.unsent = b""
             if size <= 0:
@@ -105,7 +112,9 @@ class Channel:
     """For generated stubs.  Streams require a leader."""
 
     def __init__(self, host, port):
-        self.address, self.connection, self.connecting = (host, port), None, asyncio.Lock()
+        self.address = (host, port)
+        self.connection = None
+        self.connecting = asyncio.Lock()
 
     async def _open(self, path, decode, **more):
         async with self.connecting:

@@ -37,10 +37,19 @@ class Member(MachineMember):
 
     def __init__(self, number, command, folder):
         super().__init__(number, command, folder, PEER_SCHEME)
-        self.disk, self.sick, self.events, self.watch_ends = None, (0, 0), [], []
+        self.disk = None
+        self.sick = (0, 0)  # calls that begin between these times count as those of a sick member
+        self.events = []  # the times of its watch's responses
+        self.watch_ends = []  # the times at which that watch failed
         channel = Channel(self.address, self.client_port)
-        self.kv, self.lease = stubs.KVStub(channel), stubs.LeaseStub(channel)
-        self.watch, self.maintenance = stubs.WatchStub(channel), stubs.MaintenanceStub(channel)
+        self.kv = stubs.KVStub(channel)
+        self.lease = stubs.LeaseStub(channel)
+        self.watch = stubs.WatchStub(channel)
+        self.maintenance = stubs.MaintenanceStub(channel)
+
+    def is_sick_at(self, time_s):
+        began, ended = self.sick
+        return began < time_s < ended
 
     async def end(self, how):
         process, self.process = self.process, None
@@ -73,7 +82,8 @@ class Cluster:
     def __init__(self, commands, act, folder):
         words = [[*shlex.split(command), *act.flags] for command in commands]
         self.members = [Member(n, words[n % len(words)], folder) for n in range(3)]
-        self.leader, self.follower, self.links = self.members[0], self.members[1], Links()
+        self.leader, self.follower, self.witness = self.members
+        self.links = Links()
         named = {"leader": [self.leader], "follower": [self.follower], "all": self.members, "": []}
         settings = {"initial-cluster": initial_cluster(self.members), "log-level": "info"}
         if PEER_SCHEME == "https":
@@ -88,8 +98,14 @@ class Cluster:
         self.sick = named[act.sick]
         for member in self.sick:
             member.sick = (0, float("inf"))
-        self.calls, self.pending, self.acknowledged, self.leases, self.leaders = [], set(), set(), [], {}
-        self.figures, self.serial, self.lag_s = {}, itertools.count(), 0
+        self.calls = []  # each Call that has ended
+        self.pending = set()  # the tasks of the others
+        self.serial = itertools.count()  # numbers the keys of puts
+        self.acknowledged = set()  # the keys whose puts have succeeded
+        self.leases = []  # (member, TTL, id, times of renewals)
+        self.leaders = {}  # member ids by term
+        self.lag_s = 0  # the longest delay of a call by this process
+        self.figures = {}
 
     def pairs(self, member=None):
         return [pair for pair in itertools.permutations(self.members, 2) if member is None or member in pair]
@@ -246,7 +262,7 @@ class Cluster:
             asyncio.create_task(self.hold(m, ttl, n / 4)) for m in self.members for ttl in (5, 10) for n in range(4)
         ]
         await sleep(BEFORE_S - 1)
-        self.streams.append(asyncio.create_task(self.abandon(self.members[2])))
+        self.streams.append(asyncio.create_task(self.abandon(self.witness)))
         await sleep(1 + random.random() / 2)
         began = now()
         await act(self)
@@ -269,13 +285,13 @@ class Cluster:
             took = [call.ended - call.began for call in calls if start <= call.began < end and not call.error]
             return round(1000 * statistics.median(took), 1) if took else None
 
-        witness, figures = self.members[2], self.figures
+        witness, figures = self.witness, self.figures
         await witness.serves()
         alive = {
             lease.ID for lease in (await witness.lease.LeaseLeases(pb.LeaseLeasesRequest(), timeout=PATIENCE_S)).leases
         }
         for group, is_sick in (("healthy", False), ("sick", True)):
-            calls = [call for call in self.calls if (call.member.sick[0] < call.began < call.member.sick[1]) is is_sick]
+            calls = [call for call in self.calls if call.member.is_sick_at(call.began) is is_sick]
             if not calls:
                 continue
             members = [member for member in self.members if (member in self.sick) is is_sick]
@@ -292,10 +308,8 @@ class Cluster:
                 found["longest_s"] = round(max((call.ended - call.began for call in since), default=0), 2)
                 if kind in ("put", "read"):
                     found["hung_5s"] = sum(call.ended - call.began > 5 for call in since)
-                    found["median_ms_before"], found["median_ms_during"] = (
-                        median_ms(own, 0, began),
-                        median_ms(own, began, healed),
-                    )
+                    found["median_ms_before"] = median_ms(own, 0, began)
+                    found["median_ms_during"] = median_ms(own, began, healed)
             errors = Counter(
                 f"{x.kind} {x.error}" for x in calls if x.error and x.kind in ("put", "read") and x.ended >= began
             )

@@ -23,7 +23,11 @@ class _Server:
     """Reads from a device, and writes to it later."""
 
     def __init__(self, device):
-        self.device, self.due, self.serial, self.settings, self.counts = device, [], itertools.count(), {}, {}
+        self.device = device
+        self.due = []  # a heap of (time, serial number, data to write)
+        self.serial = itertools.count()
+        self.settings = {}
+        self.counts = {}
 
     def later(self, when, data):
         heapq.heappush(self.due, (when, next(self.serial), data))
@@ -104,7 +108,10 @@ class _FileSystem(_Server):
 
     def __init__(self, device, folder):
         super().__init__(device)
-        self.nodes, self.listings, self.held, self.free = {1: os.open(folder, os.O_RDONLY)}, {}, [], 0
+        self.nodes = {1: os.open(folder, os.O_RDONLY)}  # descriptors by node
+        self.listings = {}  # the entries of open folders, by handle
+        self.held = []  # the responses to operations that hang
+        self.free = 0  # the time at which all reads and writes so far have ended
 
     def change(self, settings):
         self.settings = settings

@@ -91,7 +91,8 @@ async def follower_hangs_in_bulk(c):
     c.follower.disk.set(hangs=["sync"])
     for number in range(1000):
         await c.leader.kv.Put(pb.PutRequest(key=b"bulk/%d" % number, value=bytes(200_000)), timeout=PATIENCE_S)
-    c.figures["memory_mb_after"], c.figures["errors_in_status"] = memory_mb(), "no answer"
+    c.figures["memory_mb_after"] = memory_mb()
+    c.figures["errors_in_status"] = "no answer"
     with suppress(RpcError):
         c.figures["errors_in_status"] = list(
             (await c.follower.maintenance.Status(pb.StatusRequest(), timeout=2)).errors
@@ -194,7 +195,8 @@ async def thin_link_snapshot(c):
     """A follower has missed 8 MB (or MISSED_MB), and needs a snapshot over 10 Mbit/s and 50 ms.  The log moves on."""
     c.links.set(c.pairs(c.follower), delay_s=0.025, bytes_per_s=1.25e6)
     c.follower.launch()
-    began, c.figures["caught_up_s"] = now(), "not in time"
+    began = now()
+    c.figures["caught_up_s"] = "not in time"
     with suppress(TimeoutError):
         await c.follower.serves(float(os.environ.get("CATCH_UP_S", "25")))
         c.figures["caught_up_s"] = now() - began
