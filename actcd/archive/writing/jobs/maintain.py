@@ -57,13 +57,18 @@ class UpkeepActor(Job):
         self._timeline = start.tip.line.number
         self._cluster_id = start.cluster_id
         self._order: Check | None = None
-        self._has_checked = self._has_worked = False
+        self._has_checked = False
+        """Whether the last round got as far as reporting its check. A later failure does not delay the backup."""
+        self._has_worked = False
+        """Whether the last round ran to its end."""
         self._is_identity_cold = False
         self._origin = start.tip.line.origin
         self._revision = start.position.revision
         """The store's revision in the last round."""
         self._doubt = ""
+        """The last reported reason why restores need --timeline; empty if there is none."""
         self._last_number = self._timeline
+        """The newest timeline in the last listing of the whole archive."""
         self._other_ends: dict[int, int] = {}
         """For each other timeline, its last revision in the last listing of the whole archive."""
         self._others: object = None
@@ -76,10 +81,13 @@ class UpkeepActor(Job):
         self._read: dict[Entry, Segment] = {}
         """Segments that were read back and are intact, the least recently read first."""
         self._reread_bytes = 0
+        """The unused part of the REREAD_BYTES of earlier rounds."""
         self._unreadable: dict[Entry, str] = {}
+        """Segments that could not be read back, with the error of each."""
         self._replaced: set[Entry] = set()
         """Segments that were superseded a round ago."""
         self._denied_s: float | None = None
+        """When the bucket last denied a deletion."""
         self._auth: Entry | None = None
         """The newest segment with users and roles in the last round."""
         self._mismatch: Entry | None = None
@@ -179,7 +187,8 @@ class UpkeepActor(Job):
             cover = intact_cover(timeline, revision, self._segment, faults)
         except NotCovered as error:
             self._first_revision = None
-            self.tell(Checked(f"the last state cannot be restored: {next(iter(faults.values()), error)}", "", 0, False))
+            fault = f"the last state cannot be restored: {next(iter(faults.values()), error)}"
+            self.tell(Checked(fault=fault, base_reason="", base_ms=0, is_auth_missing=False))
             return None
         reason = upkeep.base_reason(timeline.without(faults), order.time_ms, world.options.base_every_s)
         if self._segment(cover.base).encrypted != (world.recipients.fingerprint if world.recipients else ""):
@@ -196,14 +205,17 @@ class UpkeepActor(Job):
                 check_users(world.source, archived)
                 self._mismatch = auth
         is_foreign = before is not None and before == self._mismatch
-        is_missing = auth in self._unreadable or self._has_lost(timeline) or is_foreign
-        self.tell(Checked("", reason, cover.base.time_ms, is_missing))
+        is_missing = auth in self._unreadable or self._has_lost_auth(timeline) or is_foreign
+        self.tell(Checked(fault="", base_reason=reason, base_ms=cover.base.time_ms, is_auth_missing=is_missing))
         self._auth = auth
         return cover
 
-    def _has_lost(self, timeline: Timeline) -> bool:
+    def _has_lost_auth(self, timeline: Timeline) -> bool:
+        """Return whether the newest users and roles in *timeline* are older than those of the last round."""
         newest = timeline.auth_at(timeline.last_revision)
-        return bool(self._auth and newest and newest[1:3] < self._auth[1:3])
+        if newest is None or self._auth is None:
+            return False
+        return (newest.last_revision, newest.time_ms) < (self._auth.last_revision, self._auth.time_ms)
 
     def _reread(self) -> None:
         """Forget the segments that were read longest ago, so that damage to them is found."""
