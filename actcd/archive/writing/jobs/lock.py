@@ -173,7 +173,8 @@ class LockActor(Job):
 
     def _begin(self, state: Searching, lines: Sequence[Line], reason: OtherHistory) -> None:
         """Begin a timeline after *lines*. The next search finds it."""
-        world, memory, rival_ends = self.world, self._memory, self._wait_for_rivals(state, lines, reason)
+        world, memory = self.world, self._memory
+        rival_ends = self._wait_for_rivals(state, lines, reason)
         number = lines[-1].number + 1 if lines else 1
         now_ms = world.clocks().wall_ms
         origin = new_origin(world.source, lines, now_ms, has_restored_log=world.options.has_restored_log)

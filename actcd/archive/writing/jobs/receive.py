@@ -75,7 +75,9 @@ class WatchActor(Job):
 
     @override
     def teardown(self) -> None:
-        stream, self._stream, self._responses, self._fragments = self._stream, None, iter(()), Fragments()
+        stream, self._stream = self._stream, None
+        self._responses = iter(())
+        self._fragments = Fragments()
         if stream is not None:
             stream.close()
 

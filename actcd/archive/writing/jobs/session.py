@@ -5,7 +5,7 @@ It belongs to WriterActor, and makes no requests.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.archive.errors import ArchiveError, BrokenTimeline
 from actcd.archive.format.catalog import AUTH
@@ -41,6 +41,14 @@ _CHECK: Final = "check"
 """The name under which a timeline that cannot be restored counts as a failing job, until a base has mended it."""
 
 
+class _Probe(NamedTuple):
+    """A revision of the store, and the time at which its read began."""
+
+    revision: int
+    monotonic_ms: int
+    wall_ms: int
+
+
 class Session:
     """The buffer of changes, and the jobs that fill and empty it."""
 
@@ -65,9 +73,12 @@ class Session:
         )
         self._uploaded_revision = tip.known.revision
         self._complete_ms = start.complete_ms
-        self._unreached: list[tuple[int, int, int]] = []
-        """The first and the last probe whose revisions are not archived yet: revision, monotonic and wall time."""
-        self._received_ms = self._users_ms = now.monotonic_ms
+        self._unreached: list[_Probe] = []
+        """The first and the last probe whose revisions are not archived yet."""
+        self._received_ms = now.monotonic_ms
+        """When the watch last connected, delivered changes, or was not expected to deliver any."""
+        self._users_ms = now.monotonic_ms
+        """When the archive was last known to have the store's users and roles."""
         self._is_check_outdated = False
         """Whether a base was written since the last check was ordered, whose listing may therefore lack it."""
         self._base_ms = max((each.time_ms for each in timeline.bases), default=now.wall_ms)
@@ -77,12 +88,18 @@ class Session:
         self._ordered_base: m.MakeBase | None = None
         self._compact_revision = 0 if tip.is_confirmed else None
         """The store's last known compaction. None until the first probe, if the timeline's end is compacted."""
-        self._is_uploader_ready = self._is_watch_waiting = self._is_checking = False
-        self.is_ending = self._was_full = self._needs_choice = False
-        spawn, maker = (
-            world.host.spawn,
-            SegmentMaker(self._source, self.timeline, world.options.folder, world.recipients),
-        )
+        self._is_uploader_ready = False
+        self._is_watch_waiting = False
+        """Whether WatchActor has no watch, and waits for Resume."""
+        self._was_full = False
+        """Whether a full buffer has ended the last watch."""
+        self._has_ordered_check = False
+        """Whether the first check was ordered. UpkeepActor asks for each later one."""
+        self._needs_choice = False
+        """Whether a restore of this store needs --timeline."""
+        self.is_ending = False
+        maker = SegmentMaker(self._source, self.timeline, world.options.folder, world.recipients)
+        spawn = world.host.spawn
         self._watch = spawn(WatchActor, world, tell)
         self._upload = spawn(UploadActor, world, tell, self.timeline)
         self._bases = spawn(BaseActor, world, tell, maker)
@@ -113,7 +130,9 @@ class Session:
         """Return the state of the timeline."""
         now, recorder = self._world.clocks(), self._recorder
         users_age_s = (now.monotonic_ms - self._users_ms) / 1000
-        since_ms = [each for each in (self._fault_ms, *(probe[1] for probe in self._unreached)) if each is not None]
+        since_ms = [probe.monotonic_ms for probe in self._unreached]
+        if self._fault_ms is not None:
+            since_ms.append(self._fault_ms)
         lag_s = max(recorder.lag_s(now), (now.monotonic_ms - min(since_ms, default=now.monotonic_ms)) / 1000)
         return Status(
             writing=True,
@@ -255,16 +274,17 @@ class Session:
             self._bases.tell(self._ordered_base)
 
     def _order_check(self) -> None:
-        self._is_checking, self._is_check_outdated = True, False
+        self._has_ordered_check = True
+        self._is_check_outdated = False
         auth = self._auth.version if self._auth else None
         self._upkeep.tell(m.Check(self._uploaded_revision, self._time_ms(), auth, self._chain))
 
     def _note_archived(self, revision: int) -> None:
         self._uploaded_revision = max(self._uploaded_revision, revision)
-        for reached, _, time_ms in self._unreached:
-            if reached <= self._uploaded_revision:
-                self._complete_ms = max(self._complete_ms, time_ms)
-        self._unreached = [each for each in self._unreached if each[0] > self._uploaded_revision]
+        for probe in self._unreached:
+            if probe.revision <= self._uploaded_revision:
+                self._complete_ms = max(self._complete_ms, probe.wall_ms)
+        self._unreached = [probe for probe in self._unreached if probe.revision > self._uploaded_revision]
 
     def _take_probe(self, probe: m.Probed) -> None:
         recorder, now = self._recorder, self._world.clocks()
@@ -272,7 +292,8 @@ class Session:
         self._compact_revision = self._compact_revision or 0  # the job reports a compaction before its probe
         recorder.store_revision = max(recorder.store_revision, probe.revision)
         self._unreached[1:] = []
-        self._unreached.append((probe.revision, probe.began_ms, now.wall_ms - (now.monotonic_ms - probe.began_ms)))
+        began_wall_ms = now.wall_ms - (now.monotonic_ms - probe.began_ms)
+        self._unreached.append(_Probe(probe.revision, probe.began_ms, began_wall_ms))
         self._note_archived(0)
         if (behind_ms := self._time_ms() - now.wall_ms) > CLOCK_BEHIND_MS_MAX:
             raise BrokenTimeline(f"the clock is {behind_ms // 1000} s behind the last time in the archive")
@@ -290,7 +311,7 @@ class Session:
             self._recorder.archived_base(base.entry.last_revision)
         self._note_archived(base.entry.last_revision)
         self._users.tell(m.AuthArchived(base.auth))
-        if not self._is_checking:
+        if not self._has_ordered_check:
             self._order_check()
 
     def _take_auth(self, seen: m.AuthSeen) -> None:
