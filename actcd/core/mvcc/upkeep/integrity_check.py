@@ -108,12 +108,10 @@ class _RowsCheck:
         return self._check_live_row(key, row, main)
 
     def _check_keys(self) -> Steps[str]:
-        for found in iter_keys(self._reader):
+        for found in iter_keys(self._reader, self._meter):
             if self._meter.ends_step():
                 yield
-            if isinstance(found, int):
-                self._meter.spend(1, found)
-            elif fault := self._check_key(found):
+            if found is not None and (fault := self._check_key(found)):
                 return fault
         return ""
 
@@ -122,17 +120,19 @@ class _RowsCheck:
         self._meter.spend(_ROWS_PER_KEY, len(key) + len(row or b""))
         self._difference -= history_weight
         if row is None:
-            return "" if newest[2] else _UNSERVED
+            return "" if newest.is_tombstone else _UNSERVED
         self._unchecked_count += 1
         main, sub = revision_of_row(row)
         contains_record = sub < 0  # in the first layout, which has the sub revision in the history
         if contains_record:
-            sub = newest[1]
-        if newest[2] and (main, sub) <= newest[:2]:
+            sub = newest.sub
+        row_revision = main, sub
+        history_end = newest.main, newest.sub
+        if newest.is_tombstone and row_revision <= history_end:
             return "it serves a key without a record"
-        if (main, sub) < newest[:2]:
-            return f"it does not serve the put at revision {newest[0]}"
-        if newest[:2] != (main, sub):
+        if row_revision < history_end:
+            return f"it does not serve the put at revision {newest.main}"
+        if row_revision != history_end:
             self._difference -= weight(main, sub, tombstone=False)
         return self._check_live_row(key, row, main) if contains_record else ""
 
@@ -167,9 +167,13 @@ class _RowsCheck:
         return "a lease has a key that is not attached to it" if self._leased_count else ""
 
 
-_Change = tuple[int, int, bool]
-"""Main revision, sub revision, and whether it is a tombstone."""
-NO_CHANGE: _Change = (0, 0, False)
+class _Change(NamedTuple):
+    main: int
+    sub: int
+    is_tombstone: bool
+
+
+NO_CHANGE = _Change(main=0, sub=0, is_tombstone=False)
 
 
 class KeyRows(NamedTuple):
@@ -181,15 +185,21 @@ class KeyRows(NamedTuple):
     history_weight: int = 0
 
 
-def iter_keys(reader: Reader) -> Iterator[KeyRows | int]:
-    """Yield each key that has a live row or a history, and the size of each row of a history, so callers can pause."""
+def iter_keys(reader: Reader, meter: Meter) -> Iterator[KeyRows | None]:
+    """Yield each key that has a live row or a history.
+
+    The rows of histories count on *meter*. While it is full, None is yielded, so callers can pause in a long history.
+    """
     live = reader.scan(CURRENT, after(CURRENT))
     at, row = next(live, (b"", b""))
-    for history in _histories(reader):
-        while not isinstance(history, int) and at and at[1:] < history.key:
+    for history in _histories(reader, meter):
+        if history is None:
+            yield None
+            continue
+        while at and at[1:] < history.key:
             yield KeyRows(at[1:], row)
             at, row = next(live, (b"", b""))
-        if not isinstance(history, int) and at == CURRENT + history.key:
+        if at == CURRENT + history.key:
             yield history._replace(row=row)
             at, row = next(live, (b"", b""))
         else:
@@ -199,13 +209,17 @@ def iter_keys(reader: Reader) -> Iterator[KeyRows | int]:
         at, row = next(live, (b"", b""))
 
 
-def _histories(reader: Reader) -> Iterator[KeyRows | int]:
+def _histories(reader: Reader, meter: Meter) -> Iterator[KeyRows | None]:
     for prefix, rows in groupby(reader.scan(HISTORY, after(HISTORY)), lambda row: row[0][:-REVISION_SIZE_BYTES]):
-        newest, history_weight = NO_CHANGE, 0
+        history_weight = 0
         for at, mark in rows:
-            newest = (*history_revision(at), mark == TOMBSTONE)
-            history_weight += weight(*newest)
-            yield len(at)
+            if meter.is_full:
+                yield None
+            meter.spend(1, len(at))
+            main, sub = history_revision(at)
+            is_tombstone = mark == TOMBSTONE
+            history_weight += weight(main, sub, is_tombstone)
+        newest = _Change(main, sub, is_tombstone)  # of the last row; a group is never empty
         yield KeyRows(unescape(prefix[1:]), None, newest, history_weight)
 
 

@@ -27,6 +27,7 @@ from actcd.core.mvcc.key_encoding import (
 from actcd.core.mvcc.record import decode_kv, key_of, revision_of_row, untagged
 from actcd.core.mvcc.upkeep.integrity_check import NO_CHANGE, iter_keys, weight
 from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK, needs_rebuild
+from actcd.core.steps import Meter
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -65,15 +66,15 @@ def remove_revived(backend: Backend) -> int:
 def _find_revived(backend: Reader) -> set[bytes]:
     revived: set[bytes] = set()
     difference = sum(weight(*record_revision(at)) for at in backend.scan_keys(RECORDS, after(RECORDS)))
-    for found in iter_keys(backend):
-        if isinstance(found, int):
+    for found in iter_keys(backend, Meter()):
+        if found is None:
             continue
         key, row, newest, history_weight = found
         difference -= history_weight
-        if row is None and not newest[2]:
+        if row is None and not newest.is_tombstone:
             # The deletion of this key was compacted, and so was its whole history.
             revived.update(backend.scan_keys(history_prefix(key), after(history_prefix(key))))
-        elif row is not None and (newest == NO_CHANGE or newest[2] or newest[0] != revision_of_row(row)[0]):
+        elif row is not None and (newest == NO_CHANGE or newest.is_tombstone or newest.main != revision_of_row(row)[0]):
             revived.add(CURRENT + key)
     if difference:
         revived.update(_unpaired(backend))
