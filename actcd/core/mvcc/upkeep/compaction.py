@@ -176,7 +176,10 @@ class _Superseded:
         if replaced_main:
             return prefix + encode_revision(replaced_main, replaced_sub)
         found = self._find(prefix, prefix + encode_revision(main, sub))
-        return None if found is None or found[1] == TOMBSTONE else found[0]
+        if found is None:
+            return None
+        at, mark = found
+        return None if mark == TOMBSTONE else at
 
 
 def _may_follow(kv: bytes, key: bytes) -> bool:

@@ -171,4 +171,10 @@ def _follows_tombstone(view: View, key: bytes, main: int, sub: int) -> bool:
         return False
     prefix = history_prefix(key)
     before = view.reader.finder()(prefix, history_key(key, main, sub))
-    return before is not None and before[1] == TOMBSTONE and history_revision(before[0])[0] == main
+    if before is None:
+        return False
+    at, mark = before
+    if mark != TOMBSTONE:
+        return False
+    deleted_main, _ = history_revision(at)
+    return deleted_main == main

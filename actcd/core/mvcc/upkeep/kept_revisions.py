@@ -134,7 +134,11 @@ def _replaced_since(view: View, revision: int, meter: Meter) -> Iterator[tuple[i
     for kv in view.reader.scan_values(record_start(revision + 1), after(RECORDS)):
         meter.spend(_ROWS_PER_LOOKUP, len(kv))
         change = view.last_change(key_of(kv), revision)
-        yield (0, 0) if change is None or change[2] else (change[0], change[1])
+        if change is None:
+            yield 0, 0
+        else:
+            main, sub, is_tombstone = change
+            yield (0, 0) if is_tombstone else (main, sub)
 
 
 def _metered(pairs: Iterator[tuple[bytes, bytes]], meter: Meter) -> Iterator[bytes]:
@@ -149,4 +153,7 @@ def completed(view: View, row: bytes, main: int, sub: int, revision: int) -> tup
     if sub >= 0:
         return main, sub
     change = view.last_change(key_of(untagged(row)), revision)
-    return (main, 0) if change is None else (change[0], change[1])
+    if change is None:
+        return main, 0
+    main, sub, _ = change
+    return main, sub
