@@ -21,19 +21,24 @@ def last_number(
     Matching objects should sort before the others. If they do not, or the server does not sort its listings, the result
     may be an earlier match. So callers list the objects from there on.
     """
-    found = start = low = 0
-    high = end
+    # Invariant: the number of the last match is between the bounds. Each page after the first starts in their middle.
+    # A page with a match raises the lower bound, and a page without one lowers the upper bound. While that is None,
+    # pages start at twice the greatest match. The search ends when no number is left between the bounds.
+    lower_bound = 0
+    upper_bound = end or None
+    greatest_match = 0
+    page_start = 0
     while True:
-        numbers = [number_of(path) for path in objects.page(*listing_from(start))]
+        numbers = [number_of(path) for path in objects.page(*listing_from(page_start))]
         if any(numbers):
-            found = max(found, *numbers)
+            greatest_match = max(greatest_match, *numbers)
             if len(numbers) < objects.page_count or not numbers[-1]:
-                return found
-            low = max(start, numbers[0])
-        elif found:
-            high = start
+                return greatest_match  # the matches end within this page
+            lower_bound = max(page_start, numbers[0])
+        elif greatest_match:
+            upper_bound = page_start
         else:
             return 0
-        start = (low + high) // 2 if high else 2 * found
-        if start <= low:
-            return found
+        page_start = 2 * greatest_match if upper_bound is None else (lower_bound + upper_bound) // 2
+        if page_start <= lower_bound:
+            return greatest_match
