@@ -283,9 +283,10 @@ class Bucket(Objects):
             return [(each["path"], each["size"]) for each in found]
 
         while page := self._request(read):
-            is_sorted = is_sorted and last < page[0][0] and page == sorted(page)
-            last = page[-1][0]
-            yield [each for each in page if each[0] > after]
+            first, _ = page[0]
+            is_sorted = is_sorted and last < first and page == sorted(page)
+            last, _ = page[-1]
+            yield [(path, size_bytes) for path, size_bytes in page if path > after]
 
     def _request(self, send: Callable[[], T], path: str = "") -> T:
         """Make a request that is safe to repeat."""

@@ -17,7 +17,9 @@ from actcd.inputs.slips import has_placeholder
 
 _QUOTES: Final = "\"'`\u2018\u2019\u201a\u201c\u201d\u201e\u00ab\u00bb"
 _AROUND: Final = f"{_QUOTES} \t\r\n\u00a0\u200b\u202f\u3000\ufeff"
-_BUCKET: Final = re.compile(r"(s3|gs|az)://([^/@:]*:.*@)?([^/?][^?]*)(\?.*)?", re.IGNORECASE)
+_BUCKET: Final = re.compile(
+    r"(?P<scheme>s3|gs|az)://(?P<credentials>[^/@:]*:.*@)?(?P<path>[^/?][^?]*)(?P<parameters>\?.*)?", re.IGNORECASE
+)
 _FILE: Final = re.compile(r"file:(//(localhost)?(?=/))?(?!//)", re.IGNORECASE)
 _REMOTE: Final = re.compile(
     r"[^/]*[:\uff1a\\]|.*://|(s3|gs|az)\W?//|[^/]+\.(amazonaws\.com|googleapis\.com|windows\.net)(/|$)", re.IGNORECASE
@@ -72,12 +74,12 @@ def _path_in(text: str) -> str:
 
 def _meant(text: str) -> Place:
     bucket = _BUCKET.fullmatch(text)
-    url = f"{bucket[1].lower()}://{bucket[3]}" if bucket else text
+    url = f"{bucket['scheme'].lower()}://{bucket['path']}" if bucket else text
     if has_placeholder(url):
         raise ValueError("it contains a variable or placeholder that was not replaced")
     if bucket:
         ignored = f"credentials and parameters in the URL of {url} are ignored: give them in the environment"
-        return Place(url, warning=ignored if bucket[2] or bucket[4] else "")
+        return Place(url, warning=ignored if bucket["credentials"] or bucket["parameters"] else "")
     if without_secrets(text) != text:
         raise ValueError("it contains a key or a password")
     path = _path_in(text)
