@@ -6,6 +6,7 @@ are copied to a temporary folder first (copies.py).
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.errors import ArchiveError, DamagedSegment
@@ -23,7 +24,7 @@ from actcd.proto.rpc_pb2 import CORRUPT, AlarmMember
 from actcd.storage.bbolt.writer import write_buckets
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterator, Sequence
     from pathlib import Path
 
     from actcd.archive.format.catalog import Entry
@@ -90,6 +91,11 @@ def _prepare(archive: Archive, point: Point, copies: Copies, progress: ReportPro
         auth, old_users = dict[str, "Items"](), ""
     else:
         auth, old_users = _auth(archive, timeline, point, copies)
+        if not old_users and (foreign := _foreign_auth(timeline, point, cover.changes, copies)):
+            warnings.append(
+                f"the writer of revision {point.revision} had not seen the users and roles of {foreign.path}, so "
+                "they may be those of a copy of the cluster: check them"
+            )
     segments = [copies.segment(each) for each in (cover.base, *cover.changes)]
     if any(AlarmMember.FromString(key).alarm == CORRUPT for key, _ in segments[0].bucket(ALARM)):
         warnings.append(f"the source had the alarm CORRUPT at revision {cover.base.last_revision}: check the data")
@@ -116,7 +122,7 @@ def _auth(archive: Archive, timeline: Timeline, point: Point, copies: Copies) ->
             timeline = timeline.without({entry})
             continue
         buckets: dict[str, Items] = {name: list(segment.bucket(name)) for name in AUTH_BUCKETS}
-        if damage or mark is None or mark[:2] < entry[1:3]:
+        if damage or mark is None or (mark.revision, mark.time_ms) < (entry.last_revision, entry.time_ms):
             return buckets, damage
         if UNREADABLE_AUTH != mark.version <= auth_version_in(segment):  # a snapshot may be later than the poll
             return buckets, damage
@@ -125,6 +131,24 @@ def _auth(archive: Archive, timeline: Timeline, point: Point, copies: Copies) ->
             "are not in the archive"
         )
     return {}, damage
+
+
+def _foreign_auth(timeline: Timeline, point: Point, changes: Sequence[Entry], copies: Copies) -> Entry | None:
+    """Return the segment with the users and roles at *point* if the writer of the last *changes* knew only older ones.
+
+    A writer marks new users as soon as it sees them, so such a segment is probably from another writer, which had lost
+    the lock. The store of one of the two may be a copy.
+    """
+    entry = timeline.auth_at(point.revision, point.requested_ms)
+    if not changes or entry is None or entry.last_revision == point.revision:
+        return None
+    mark = max(copies.segment(changes[-1]).stamp.auth, default=None)
+    if mark is None or mark.time_ms >= entry.time_ms:
+        return None
+    with suppress(DamagedSegment):  # such a base is not used
+        if UNREADABLE_AUTH != mark.version < auth_version_in(copies.segment(entry)):
+            return entry
+    return None
 
 
 def _last_before(archive: Archive, intact: Timeline, point: Point) -> str:

@@ -12,11 +12,13 @@ WRITE_ONCE = (705767589, 800000035, 800000613, 800000667, 800001670, 800001752, 
 """Seeds in which two stores write to a bucket that forbids overwriting."""
 TWINS = (800002162, 810000018, 810000041, 810000351, 810000488)
 """Seeds with two stores that are equal for a while."""
+LATE_USERS = 1799096147
+"""A displaced writer uploads users to the timeline that a copy continues."""
 IDLE = (918328325, 950009326, 950012902)
 """Seeds in which production is idle, and the bucket forbids overwriting."""
 
 
-@pytest.mark.parametrize("seed", sampled([22, 87, 111, 2126, *TWINS, *WRITE_ONCE, *IDLE], 22))
+@pytest.mark.parametrize("seed", sampled([22, 87, 111, 2126, *TWINS, *WRITE_ONCE, LATE_USERS, *IDLE], 22))
 def test_restores_are_right_and_alerts_are_true(seed):
     Simulation(seed).run()
 

@@ -9,7 +9,7 @@ from actcd.archive.timelines.writer_lock import WriterLock, read_claim
 from actcd.archive.writing.on_demand import add_base
 from actcd.archive.writing.options import Options
 from tests.sim.archive.bucket import Access
-from tests.sim.archive.simulation import Simulation
+from tests.sim.archive.simulation import BASE_EVERY_S, Simulation
 from tests.sim.archive.store import Endpoint, SimulatedSource, Store
 
 
@@ -188,6 +188,68 @@ def test_a_copy_that_differs_only_in_its_users_leaves_the_timeline(world, is_wri
     world.production.store.change_users(world.now_s, is_enabled=False)
     world.scheduler.run(200)
     assert [world._restore(timeline=number).auth for number in (1, 2)] == [world.production.store.auth, copy.auth]
+
+
+def change_users_beside_a_copy(world):
+    """Let a copy take the lock, and the paused writer of the original upload new users before it is killed."""
+    world.rest()
+    world.scheduler.run(10)
+    originals = world._of(world.production)
+    world._pause(originals, 10)
+    copy = world.start_copy()
+    world.scheduler.run(5)
+    world.production.store.change_users(world.now_s, is_enabled=False)
+    while world._restore().auth != world.production.store.auth:
+        assert world.now_s < 100, "the users were not uploaded"
+        world.scheduler.run(0.05)
+    for writer in originals:
+        writer.process.kill()
+    return copy
+
+
+def test_a_restore_warns_if_the_users_may_be_of_another_store_than_the_last_changes(world):
+    copy = change_users_beside_a_copy(world)
+    assert world._restore().is_exact, "keys and users are both the original's"
+    copy.write(world.chance, world.now_s)
+    world.scheduler.run(5)
+    restored = world._restore()
+    assert (restored.live, restored.auth, restored.is_exact) == (copy.live, world.production.store.auth, False)
+
+
+@pytest.mark.parametrize("changes_count", [1, 3])
+def test_no_restore_of_one_store_warns_while_its_users_and_keys_change_quickly(world, monkeypatch, changes_count):
+    """A snapshot has newer users than the poll before it, and changes overtake its slow upload."""
+    store, first = world.production.store, world.production.store.revision
+    take_snapshot, put = store.snapshot, Access.put
+
+    def change_and_take_snapshot():
+        store.change_users(world.now_s, is_enabled=False)
+        return take_snapshot()
+
+    def put_slowly(access, path, *arguments, **options):
+        if "/auth/" in path and changes_count == 1:
+            store.write(world.chance, world.now_s)
+            world.scheduler.run(6)
+        put(access, path, *arguments, **options)
+
+    monkeypatch.setattr(store, "snapshot", change_and_take_snapshot)
+    monkeypatch.setattr(Access, "put", put_slowly)
+    for _ in range(5):
+        for _ in range(changes_count):
+            store.change_users(world.now_s, is_enabled=False)
+            store.write(world.chance, world.now_s)
+            world.scheduler.run(0.7)
+        world.scheduler.run(10)
+    last = world._restore().point.revision
+    assert [at for at in range(first, last + 1) if not world._restore(at).is_exact] == []
+
+
+def test_no_restore_warns_of_a_later_base_with_the_same_users(world):
+    world.scheduler.run(BASE_EVERY_S + 80)
+    restored = world._restore()
+    assert len(bases := Archive(Access(world.bucket)).newest().bases) > 1
+    assert bases[-1].last_revision < restored.point.revision
+    assert restored.is_exact
 
 
 def test_the_writers_of_one_store_take_turns_in_a_write_once_bucket(world):
