@@ -183,7 +183,7 @@ def test_the_manual_deploys_a_module_a_schema_and_a_secret(release, tmp_path):
     def refusal(key, value):
         return release.execute("actcd", f"--user=root:{release.password}", "put", key, value, check=False).stderr
 
-    manual = (ROOT / "docs/deploying-extensions.md").read_text()
+    manual = (ROOT / "docs/extensions.md").read_text().partition("### With Helm\n")[2]
     with receiving(tmp_path, "/orders/", "10.9.0.1") as receiver:
         text = manual.split("```yaml")[1].split("```")[0]
         values = yaml.safe_load(text.replace("https://shop.example.org/hook", receiver.entry["options"]["url"]))

@@ -73,7 +73,8 @@ def annotated(source: str) -> str:
 @pytest.mark.extended
 @pytest.mark.long
 def test_the_examples_of_extensions_pass_strict_mypy_once_they_are_annotated(tmp_path: Path) -> None:
-    sources = {block.split()[1]: block for page in (TUTORIAL, "extensions.md") for block in blocks(page, "python")}
+    pages = (TUTORIAL, "extensions.md", "reference/extension.md")
+    sources = {block.split()[1]: block for page in pages for block in blocks(page, "python")}
     sources["mirror.py"] = (ROOT / "examples" / "extensions" / "mirror.py").read_text()
     for name, source in sources.items():
         (tmp_path / name).write_text(annotated(source))
@@ -106,7 +107,7 @@ def test_the_tutorial_of_extensions_works(tmp_path: Path, monkeypatch: pytest.Mo
     """Its modules, configuration and commands work in a real process, and print what it shows."""
     for name in ("counter.py", "janitor.py", "announcer.py"):
         (tmp_path / name).write_text(named(TUTORIAL, name))
-    settings: dict[str, Any] = yaml.safe_load("".join(blocks(TUTORIAL, "yaml")) + "- actor: announcer:Announcer")
+    settings: dict[str, Any] = yaml.safe_load("".join(blocks(TUTORIAL, "yaml")))
     settings |= {"initial-root-password-file": str(tmp_path / "root-password"), "log-level": "info", "bcrypt-cost": 4}
     session = blocks(TUTORIAL, "console")[0].splitlines()
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
