@@ -87,10 +87,31 @@ def test_a_member_with_half_a_new_pair_is_safe_to_stop_only_when_the_key_arrives
 
 
 @pytest.mark.extended
+def test_an_existing_cluster_keeps_its_members_and_data_when_tls_is_turned_on(seats):
+    """As in docs/securing.md, all members stop, and start with https:// in the list."""
+    settings = {name: seats[name].settings.pop("peer-transport-security") for name in "abc"}
+    for name in "abc":
+        seats[name].peer_scheme = "http"
+    before = seats.found("abc")
+    with seats.client() as client:
+        client.put("key", "value")
+    values = seats.values("a")
+    for name in "abc":
+        seats[name].stop()
+        seats[name].settings["peer-transport-security"] = settings[name]
+        seats[name].peer_scheme = "https"
+    seats.write_list("abc")
+    seats.launch("abc")
+    assert seats.complete() == before
+    assert seats.values("b") == values
+
+
+@pytest.mark.extended
 def test_the_ca_is_rotated_under_writes_as_the_manual_says(seats, tmp_path):
     """A member restarts in the middle of each step, because open connections would hide a mistake."""
     before = seats.found("abc")
-    [script] = re.findall(r"```sh\n( +actcd cert .*?)```", (ROOT / "docs/securing.md").read_text(), re.DOTALL)
+    section = (ROOT / "docs/securing.md").read_text().partition("\n## Rotating the CA\n")[2].partition("\n## ")[0]
+    [script] = re.findall(r"```sh\n( +actcd cert .*?)```", section, re.DOTALL)
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     subprocess.run(["sh", "-ec", script], cwd=tmp_path, env={**os.environ, "PATH": path}, check=True)
     new = tmp_path / "new-certs"

@@ -26,7 +26,7 @@ TIMEOUT_S = 60
 
 
 def is_documented(refusal, case, version):
-    """Whether docs/securing.md lists this refusal of a chain that Go accepts."""
+    """Whether docs/reference/security.md lists this refusal of a chain that Go accepts."""
     if version is ssl.TLSVersion.TLSv1_2 and refusal.startswith(("[SSL: BAD_ECC_CERT]", "[SSL: WRONG_CURVE]")):
         return True
     is_by_openssl = refusal.startswith("[SSL: CERTIFICATE_VERIFY_FAILED]")

@@ -176,4 +176,4 @@ MALFORMED = {
     "malformed names of the issuer": extension("2.5.29.18", NULL),
     "unknown TLS feature": extension("1.3.6.1.5.5.7.1.24", sequence(integer(99))),
 }
-"""Go reads these, but `cryptography` or OpenSSL does not. actcd may reject them; docs/securing.md says so."""
+"""Go reads these, but `cryptography` or OpenSSL does not. actcd may reject them (docs/reference/security.md)."""
