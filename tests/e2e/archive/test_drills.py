@@ -83,7 +83,7 @@ def test_a_store_of_one_key_restores_itself_again_and_again(make_server, tmp_pat
     server = make_server(settings=settings(objects))
     for timeline in (1, 2, 3):
         # Entries before the writer's start can make a second restore look like an old disk
-        # (docs/archive-reference.md).
+        # (docs/reference/archive.md).
         reaches(objects, timeline, timeline)
         with Client(server.endpoint) as client:
             assert client.put("a", "x") == timeline + 1
