@@ -23,8 +23,10 @@ pytestmark = pytest.mark.e2e
 
 
 def named(document: str, name: str) -> str:
-    """Return the block whose first line names the file *name*."""
-    return next(block for block in blocks(document, "python") if block.startswith(f"# {name}\n"))
+    """Return the block whose first line names the file *name*, followed by the blocks that continue it."""
+    found = blocks(document, "python")
+    first = next(block for block in found if block.startswith(f"# {name}\n"))
+    return "\n\n".join([first, *(block for block in found if block.startswith(f"# {name}, continued\n"))])
 
 
 TUTORIAL = "adding-an-extension.md"
@@ -128,10 +130,15 @@ def test_the_tutorial_of_extensions_works(tmp_path: Path, monkeypatch: pytest.Mo
 
 
 @pytest.mark.extended
-def test_the_example_of_embedding_prints_its_endpoint(tmp_path: Path) -> None:
-    command = [sys.executable, "-c", blocks("embedding.md", "python")[0]]
+def test_the_examples_of_embedding_run(tmp_path: Path) -> None:
+    """The one that serves until Ctrl-C gets a free port and a time limit."""
+    program = "\n".join(blocks("embedding.md", "python"))
+    program = program.replace("port=2379", "port=0").replace("wait_until_stopped()", "wait_until_stopped(0.1)")
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-    assert "127.0.0.1:" in subprocess.check_output(command, cwd=tmp_path, env=environment, text=True, timeout=100.0)
+    printed = subprocess.check_output(
+        [sys.executable, "-c", program], cwd=tmp_path, env=environment, text=True, timeout=100.0
+    )
+    assert re.fullmatch(r"127\.0\.0\.1:\d+\nstart number 1\nhttp://127\.0\.0\.1:\d+\n3 members\n", printed)
 
 
 @pytest.mark.parametrize(
