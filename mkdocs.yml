@@ -1,4 +1,4 @@
-# The manual as a site: "make docs" builds it. tools/manual/ adds the generated pages and the documents of this folder.
+# The manual as a site: "make docs" builds it. tools/manual/hooks.py adds the documents of this folder.
 site_name: actcd
 site_description: An etcd v3 server in Python
 site_dir: build/site
@@ -25,8 +25,6 @@ extra_css: [theme/manual.css]
 extra: {generator: false}
 
 markdown_extensions:
-  - def_list
-  - md_in_html
   - pymdownx.highlight: {pygments_lang_class: true}
   - pymdownx.superfences
   - sane_lists # a list that continues after a paragraph keeps its numbers
@@ -59,6 +57,7 @@ nav:
   - Start:
       - Overview: index.md
       - Quick start: quick-start.md
+      - installing.md
       - Tutorials:
           - tutorial.md
           - adding-an-extension.md
@@ -70,20 +69,20 @@ nav:
           - operating.md
           - securing.md
           - sizing.md
+          - limits.md
           - maintenance.md
           - upgrading.md
-          - upgrading-older.md
           - proxies.md
+          - grpcio.md
       - Observe:
           - monitoring.md
+          - log-events.md
           - console.md
           - tenants.md
       - Repair:
           - troubleshooting.md
           - recovery.md
           - failures.md
-          - full-disks.md
-          - failing-disks.md
       - Back up and move:
           - archive.md
           - archive-buckets.md
@@ -93,46 +92,79 @@ nav:
           - client.md
           - long-commands.md
           - embedding.md
-          - deploying-extensions.md
+          - extensions.md
           - schemas.md
           - webhooks.md
           - torchrun.md
+      - Evaluate:
+          - benchmark.md
+          - compatibility.md
   - Reference:
-      - Settings: reference/settings.md
-      - Commands: reference/commands.md
-      - Metrics: reference/metrics.md
-      - limits.md
-      - grpcio.md
-      - compatibility.md
-      - benchmark.md
-      - extensions.md
-      - archive-reference.md
-      - log-events.md
-      - security.md
-      - advisories.md
+      - reference/settings.md
+      - reference/commands.md
+      - reference/metrics.md
+      - reference/log-events.md
+      - reference/limits.md
       - glossary.md
-      - Python API:
+      - Run:
+          - reference/configuration.md
+          - reference/members.md
+          - reference/deployments.md
+          - reference/security.md
+          - reference/maintenance.md
+          - reference/upgrading.md
+      - Observe and repair:
+          - reference/monitoring.md
+          - reference/console.md
+          - reference/tenants.md
+          - reference/failures.md
+          - reference/recovery.md
+      - Back up and move:
+          - reference/archive.md
+          - reference/migrating.md
+      - Program:
           - reference/client.md
           - reference/testing.md
           - reference/embedding.md
           - reference/extension.md
+          - reference/long-commands.md
+          - reference/schemas.md
+          - reference/webhooks.md
+      - Evaluate:
+          - reference/benchmark.md
+          - reference/maturity.md
+          - security.md
   - Internals:
       - Architecture: architecture.md
       - internals/source-map.md
-      - internals/actors.md
-      - internals/requests.md
-      - internals/overload.md
-      - internals/mvcc.md
-      - internals/raft-loop.md
-      - internals/raft-deviations.md
-      - internals/failover.md
-      - internals/seats.md
-      - internals/simulation.md
-      - internals/failpoints.md
-      - internals/dependencies.md
-      - Internals of libraries: internals/library-internals.md
+      - internals/vocabulary.md
       - Contributing: contributing.md
+      - A member:
+          - internals/actors.md
+          - internals/requests.md
+          - internals/overload.md
+          - internals/mvcc.md
+          - internals/resources.md
+          - internals/disks.md
+          - internals/grpcio.md
+      - A cluster:
+          - internals/raft-loop.md
+          - internals/raft-deviations.md
+          - internals/failover.md
+          - internals/seats.md
+          - internals/recovery.md
+      - Around the cluster:
+          - internals/client.md
+          - internals/proxies.md
+          - internals/archives.md
       - Formats:
           - internals/wal-format.md
           - internals/bbolt-format.md
           - internals/archive-format.md
+      - Tests and dependencies:
+          - internals/simulation.md
+          - internals/failpoints.md
+          - internals/deployments.md
+          - internals/advisories.md
+          - internals/dependencies.md
+          - Internals of libraries: internals/library-internals.md

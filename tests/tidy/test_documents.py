@@ -48,9 +48,10 @@ def test_the_page_of_actors_names_every_actor() -> None:
 
 
 def test_the_texts_and_names_that_operators_search_for_exist() -> None:
-    """The errors and log messages of the troubleshooting guide, and the metrics, events and settings of four guides."""
+    """The errors and log messages of the troubleshooting guide, and the metrics, events and settings of other pages."""
     source = "".join(path.read_text() for layer in MAY_IMPORT for path in modules(layer))
-    pages = ("troubleshooting", "monitoring", "maintenance", "sizing")
+    pages = ["troubleshooting", "monitoring", "maintenance", "sizing"]
+    pages += ["reference/monitoring", "reference/maintenance", "internals/resources"]
     guides = "".join((ROOT / "docs" / f"{name}.md").read_text() for name in pages)
     first_cells = re.findall(r"^\| `[^|]+", guides.partition("## Timeouts")[0], re.MULTILINE)
     texts = re.findall(r"`([^`]+)`", "".join(first_cells))
@@ -61,12 +62,11 @@ def test_the_texts_and_names_that_operators_search_for_exist() -> None:
     assert [each for each in {*texts, *names} - composed if each not in source] == []
 
 
-def test_only_the_page_of_upgrades_names_earlier_releases() -> None:
-    """The benchmark is exempt, because it says which release it has measured."""
+def test_only_the_guide_to_upgrades_names_earlier_releases() -> None:
     _, *earlier = re.findall(r"^## (\d\S*)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
     release = re.compile(rf"(?<![\d.])({'|'.join(map(re.escape, earlier))})\b")
     naming = {path.stem for path in (ROOT / "docs").glob("*.md") if release.search(path.read_text())}
-    assert naming - {"benchmark"} == {"upgrading", "upgrading-older"}
+    assert naming == {"upgrading"}
 
 
 def test_each_use_of_a_librarys_internals_names_a_test_that_exists() -> None:

@@ -16,27 +16,24 @@ TEXT_SUFFIXES = {".py", ".js", ".html", ".json", ".yaml", ".tpl", ".txt", ".toml
 MENTION = re.compile(r"(?<![\w/])docs/[\w/-]+\.md(?:#[\w-]+)?")
 
 RELEASED = {
-    "docs/adding-an-extension.md": "ExtensionActor",
-    "docs/archive.md": "restore-on-start",
-    "docs/client.md": "timeout",
-    "docs/cluster.md#compose": "docker compose up",
-    "docs/cluster.md#kubernetes": "helm install",
-    "docs/cluster.md#systemd": "actcd.service",
-    "docs/cluster.md#the-list": "members",
-    "docs/compatibility.md": "etcdctl",
-    "docs/console.md": "/console",
-    "docs/embedding.md": "Cluster",
-    "docs/grpcio.md": "default engine",
-    "docs/log-events.md": "reference/log-events.md",
-    "docs/migrating.md": "Bitnami",
-    "docs/operating.md": "check-config",
-    "docs/schemas.md": "JSON Schema",
-    "docs/sizing.md#memory": "1 GiB",
-    "docs/testing.md": "etcd_cluster",
-    "docs/torchrun.md": "--rdzv-backend",
-    "docs/webhooks.md": "Standard Webhooks",
+    "docs/adding-an-extension.md": ["ExtensionActor"],
+    "docs/archive.md": ["restore-on-start"],
+    "docs/client.md": ["reference/client.md#options"],
+    "docs/cluster.md": ["members:", "helm install", "docker compose up", "actcd.service"],
+    "docs/compatibility.md": ["etcdctl"],
+    "docs/console.md": ["/console"],
+    "docs/embedding.md": ["Node(", "Cluster("],
+    "docs/grpcio.md": ["Differences for clients"],
+    "docs/log-events.md": ["reference/log-events.md"],
+    "docs/migrating.md": ["Bitnami"],
+    "docs/operating.md#differences-from-etcd": ["corrupt-check-time"],
+    "docs/schemas.md": ["JSON Schema"],
+    "docs/sizing.md#memory": ["1 GiB"],
+    "docs/testing.md": ["etcd_cluster", "advance(", "ACTCD_CONTROL"],
+    "docs/torchrun.md": ["--rdzv-backend"],
+    "docs/webhooks.md": ["Standard Webhooks"],
 }
-"""The places that released messages, sample files, charts and public docstrings name, and a text of their subject.
+"""The places that released messages, sample files, charts and public docstrings name, and texts of their subjects.
 
 Installed copies cannot be corrected, so these places stay.
 """
@@ -91,4 +88,5 @@ def test_each_page_that_the_source_names_exists():
 @pytest.mark.parametrize("link", RELEASED)
 def test_each_place_that_a_release_names_keeps_its_subject(link):
     path, _, anchor = link.partition("#")
-    assert RELEASED[link] in sections(ROOT / path)[anchor]
+    section = sections(ROOT / path)[anchor]
+    assert [text for text in RELEASED[link] if text not in section] == []

@@ -39,7 +39,8 @@ METRICS: Final = """\
 # Metrics
 
 `/metrics` serves the metrics below, and [Monitoring](../monitoring.md) says which to look at first.
-A metric of a feature that is off is missing."""
+A metric of a feature that is off is missing.
+Extensions add metrics of their own, such as [those of webhooks](webhooks.md#metrics)."""
 
 ETCDS_METRICS: Final = """\
 ## etcd's metrics
