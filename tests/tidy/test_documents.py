@@ -62,11 +62,13 @@ def test_the_texts_and_names_that_operators_search_for_exist() -> None:
     assert [each for each in {*texts, *names} - composed if each not in source] == []
 
 
-def test_only_the_guide_to_upgrades_names_earlier_releases() -> None:
+def test_only_the_pages_of_upgrades_name_earlier_releases() -> None:
+    """The benchmark is exempt, because it says which release it has measured."""
     _, *earlier = re.findall(r"^## (\d\S*)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
     release = re.compile(rf"(?<![\d.])({'|'.join(map(re.escape, earlier))})\b")
-    naming = {path.stem for path in (ROOT / "docs").glob("*.md") if release.search(path.read_text())}
-    assert naming == {"upgrading"}
+    pages = [*ROOT.glob("docs/*.md"), *ROOT.glob("docs/reference/*.md")]
+    naming = {path.stem for path in pages if release.search(path.read_text())}
+    assert naming - {"benchmark"} == {"upgrading"}
 
 
 def test_each_use_of_a_librarys_internals_names_a_test_that_exists() -> None:

@@ -20,7 +20,9 @@ SETTINGS: Final = """\
 
 A member takes its settings either from the file of `--config-file`, or from flags and environment variables.
 [Configuring a member](../operating.md) explains how.
-The [sample file](../../config/actcd.sample.yaml) has all keys, and `actcd help flags` prints all flags."""
+The [sample file](../../config/actcd.sample.yaml) has all keys, and `actcd help flags` prints all flags.
+
+Write a duration with its unit, such as `5s`. As in etcd, a plain number in a file means nanoseconds."""
 
 COMMANDS: Final = """\
 # Commands

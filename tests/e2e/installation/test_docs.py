@@ -87,12 +87,13 @@ def test_the_examples_of_extensions_pass_strict_mypy_once_they_are_annotated(tmp
 @pytest.mark.extended
 @pytest.mark.long
 def test_all_examples_pass_strict_mypy_apart_from_annotations_and_the_names_of_earlier_ones(tmp_path: Path) -> None:
-    for page in (ROOT / "docs").glob("*.md"):
-        for number, block in enumerate(blocks(page.name, "python")):
+    docs = ROOT / "docs"
+    for path in (*docs.glob("*.md"), *docs.glob("reference/*.md")):
+        page = str(path.relative_to(docs))
+        for number, block in enumerate(blocks(page, "python")):
             named_file = re.match(r"# (\w+\.py)\n", block)
-            (tmp_path / (named_file[1] if named_file else f"{page.stem.replace('-', '_')}_{number}.py")).write_text(
-                block
-            )
+            name = named_file[1] if named_file else f"{re.sub(r'[-/.]', '_', page)}_{number}.py"
+            (tmp_path / name).write_text(block)
     check_types(
         tmp_path, *(f"--disable-error-code={code}" for code in ("no-untyped-def", "no-untyped-call", "name-defined"))
     )

@@ -82,7 +82,7 @@ def test_the_unit_lets_a_member_write_to_the_paths_of_the_manual():
         "CacheDirectory": "/var/cache",
     }
     writable = [unit["ReadWritePaths"], *(f"{root}/{unit[key]}" for key, root in roots.items())]
-    manual = "".join(page.read_text() for page in (ROOT / "docs").glob("*.md"))
+    manual = "".join(page.read_text() for page in (ROOT / "docs").rglob("*.md"))
     paths = set(
         re.findall(r"(?:(?:path|folder|data-dir|\bto): \"?|--to |unix://)(/(?:var|run|backup|mnt|srv)[\w/.-]*)", manual)
     )
