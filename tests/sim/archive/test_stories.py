@@ -250,6 +250,8 @@ def test_no_restore_warns_of_a_later_base_with_the_same_users(world):
     assert len(bases := Archive(Access(world.bucket)).newest().bases) > 1
     assert bases[-1].last_revision < restored.point.revision
     assert restored.is_exact
+    world.bucket.objects[bases[-1].path] = b""
+    assert world._restore().live == restored.live, "a damaged base is not opened for its users"
 
 
 def test_the_writers_of_one_store_take_turns_in_a_write_once_bucket(world):
