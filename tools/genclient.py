@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from tools.generated import notice
+from tools.generated_text import notice
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 SOURCE: Final = ROOT / "actcd" / "client" / "aio"

@@ -6,7 +6,7 @@ from typing import Final
 
 from tools import genfeatures, gensample
 from tools.bench import page, page_data
-from tools.generated import filled, notice
+from tools.generated_text import filled, notice
 from tools.manual import reference
 
 ROOT: Final = Path(__file__).resolve().parents[1]

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from grpc_tools import protoc
 
-from tools.generated import notice
+from tools.generated_text import notice
 
 ROOT = Path(__file__).resolve().parent.parent
 SERVICES = {"rpc.proto", "election.proto", "lock.proto"}

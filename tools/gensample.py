@@ -10,7 +10,7 @@ import yaml
 
 from actcd.config.schema import DECLARED, Declared
 from actcd.config.value_types import DURATION_S
-from tools.generated import notice
+from tools.generated_text import notice
 
 ROOT = Path(__file__).resolve().parent.parent
 SAMPLE = ROOT / "config" / "actcd.sample.yaml"

@@ -17,7 +17,7 @@ from importlib import import_module
 from inspect import Parameter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from tools.generated import notice
+from tools.generated_text import notice
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from html import escape
 from typing import Final
 
-from tools.generated import notice
+from tools.generated_text import notice
 
 WIDTH: Final = 440
 ROW_HEIGHT: Final = 34

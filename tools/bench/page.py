@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from tools.bench import chart, cloud
 from tools.bench.page_data import DOCS, FAULTS, SPEED, Figure, Results, load
 from tools.bench.report import number
-from tools.generated import filled
+from tools.generated_text import filled
 
 README: Final = DOCS.parent / "README.md"
 GUIDE: Final = DOCS / "benchmark.md"
