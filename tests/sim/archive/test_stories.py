@@ -247,7 +247,8 @@ def test_no_restore_of_one_store_warns_while_its_users_and_keys_change_quickly(w
 def test_no_restore_warns_of_a_later_base_with_the_same_users(world):
     world.scheduler.run(BASE_EVERY_S + 80)
     restored = world._restore()
-    assert len(bases := Archive(Access(world.bucket)).newest().bases) > 1
+    bases = Archive(Access(world.bucket)).newest().bases
+    assert len(bases) > 1
     assert bases[-1].last_revision < restored.point.revision
     assert restored.is_exact
     world.bucket.objects[bases[-1].path] = b""
