@@ -43,7 +43,7 @@ def test_the_page(make_server, tmp_path, monkeypatch, capsys):
         return capsys.readouterr().out
 
     shell = [line for block in blocks("archive.md", "sh") for line in block.splitlines()]
-    session = re.findall(r"^ *\$ (.*)$", (ROOT / "docs/archive.md").read_text(), re.MULTILINE)
+    session = re.findall(r"^\$ (.*)$", "".join(blocks("archive.md", "console")), re.MULTILINE)
     recorder = subprocess.Popen([*actcd().command, *shlex.split(here(shell[0]))[1:], "--every=50ms"], cwd=ROOT)
     try:
         with Client(server.endpoint) as client:

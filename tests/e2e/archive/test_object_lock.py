@@ -89,8 +89,8 @@ def test_an_archive_behind_delete_markers_and_new_versions_is_restored_as_the_pa
             client.put("/empty", "start")
         wait_for(lambda: is_archived("/empty"), PATIENCE_S, "an empty cluster has written over the archive")
 
-        steps = (ROOT / "docs" / PAGE).read_text().partition("## Get a deleted archive back")[2]
-        script = "\n".join(re.findall(r"^ +((?:rclone|actcd) .*)$", steps, re.MULTILINE))
+        _find_the_time, *steps = blocks(PAGE, "sh", "Get a deleted archive back")
+        script = "".join(steps)
         script = re.sub(r"2026\S+", moment, script).replace("backups", BUCKET)
         copy, verify, restore = map(shlex.split, script.replace("rescued", str(tmp_path / "rescued")).splitlines())
         subprocess.run([RCLONE, *copy[1:]], check=True, timeout=PATIENCE_S)

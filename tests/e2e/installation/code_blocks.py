@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 import re
+from textwrap import dedent
 
 from tests.e2e.harness import ROOT
 
 
-def blocks(document: str, language: str) -> list[str]:
-    """Return all code blocks of *language* in a document, in order."""
+def blocks(document: str, language: str, section: str = "") -> list[str]:
+    """Return the code blocks of *language* in a document, or in its *section*, in order.
+
+    A block within a numbered step loses its indentation.
+    """
     text = (ROOT / "docs" / document).read_text()
-    return re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+    if section:
+        text = text.split(f"\n## {section}\n")[1].partition("\n## ")[0]
+    return [dedent(block) for block in re.findall(rf"^ *```{language}\n(.*?)^ *```$", text, re.MULTILINE | re.DOTALL)]

@@ -181,7 +181,8 @@ def test_the_fixtures_of_the_plugin_work(
 
 def test_the_recipe_for_certificates_works(tmp_path: Path) -> None:
     """The commands make files with which a member serves a client that has a certificate, and no other."""
-    subprocess.run(["sh", "-ec", blocks("securing.md", "sh")[0]], cwd=tmp_path, check=True, capture_output=True)
+    [recipe] = blocks("securing.md", "sh", "Certificates of your own")
+    subprocess.run(["sh", "-ec", recipe], cwd=tmp_path, check=True, capture_output=True)
     files = {name: str(tmp_path / name) for name in ("ca.pem", "server.pem", "server.key", "ann.pem", "ann.key")}
     security = {"cert-file": files["server.pem"], "key-file": files["server.key"], "trusted-ca-file": files["ca.pem"]}
     server = Server(actcd(), tmp_path, {"client-transport-security": {**security, "client-cert-auth": True}})

@@ -11,11 +11,10 @@ import subprocess
 import sys
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
-from textwrap import dedent
 
 import pytest
 
-from tests.e2e.harness import LONG_TIMEOUTS, ROOT, reserve_port, wait_for
+from tests.e2e.harness import LONG_TIMEOUTS, reserve_port, wait_for
 from tests.e2e.installation.code_blocks import blocks
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
@@ -52,8 +51,7 @@ class Shell:
 
 def steps(page="tutorial.md"):
     """Return each command with its output. A command continues on indented lines, until its output begins."""
-    text = (ROOT / "docs" / page).read_text()
-    session = "".join(dedent(block) for block in re.findall(r"(?ms)^ *```console\n(.*?)^ *```$", text))
+    session = "".join(blocks(page, "console"))
     assert session
     return re.findall(r"^\$ (.*\n(?: .*\n)*)((?:(?!\$ ).*\n)*)", session, re.MULTILINE)
 

@@ -14,7 +14,8 @@ import pytest
 
 from actcd.cli.cert.authority import Authority, Holder, new_key
 from tests.e2e.forked import run_command
-from tests.e2e.harness import ROOT, Server, etcd_tool, real_etcd, reserve_port, running_together
+from tests.e2e.harness import Server, etcd_tool, real_etcd, reserve_port, running_together
+from tests.e2e.installation.code_blocks import blocks
 from tests.e2e.seats import PATIENCE_S, Seats
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
@@ -110,8 +111,7 @@ def test_an_existing_cluster_keeps_its_members_and_data_when_tls_is_turned_on(se
 def test_the_ca_is_rotated_under_writes_as_the_manual_says(seats, tmp_path):
     """A member restarts in the middle of each step, because open connections would hide a mistake."""
     before = seats.found("abc")
-    section = (ROOT / "docs/securing.md").read_text().partition("\n## Rotating the CA\n")[2].partition("\n## ")[0]
-    [script] = re.findall(r"```sh\n( +actcd cert .*?)```", section, re.DOTALL)
+    [script] = blocks("securing.md", "sh", "Rotating the CA")
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
     subprocess.run(["sh", "-ec", script], cwd=tmp_path, env={**os.environ, "PATH": path}, check=True)
     new = tmp_path / "new-certs"
