@@ -50,8 +50,12 @@ def blocking(source: str) -> str:
 def made() -> dict[str, str]:
     """Return the modules of the blocking client, by name."""
     paths = [path for path in sorted(SOURCE.glob("*.py")) if path.name != "__init__.py"]
-    texts = {path.name: f"# {notice(f'actcd/client/aio/{path.name}')}\n{blocking(path.read_text())}" for path in paths}
-    return {name: _tidied(name, text) for name, text in texts.items()}
+    return {path.name: _module_from(path) for path in paths}
+
+
+def _module_from(path: Path) -> str:
+    first_line = notice(f"actcd/client/aio/{path.name}")
+    return _tidied(path.name, f"# {first_line}\n{blocking(path.read_text())}")
 
 
 def _tidied(name: str, text: str) -> str:

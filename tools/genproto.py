@@ -49,7 +49,8 @@ def generate(out: Path) -> None:
         if made.name.endswith("_pb2.py"):
             text = _with_own_pool(VERSION_CHECK.sub("", text))
         source_name = made.name.partition("_pb2")[0]
-        made.write_text(f"# {notice(f'proto/{source_name}.proto', 'make proto')}\n{text}")
+        first_line = notice(f"proto/{source_name}.proto", "make proto")
+        made.write_text(f"# {first_line}\n{text}")
 
 
 def _with_own_pool(module: str) -> str:

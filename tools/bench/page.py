@@ -22,6 +22,7 @@ FLOORS: Final = {cloud.FLOOR.format(sync_ms): sync_ms for sync_ms in cloud.SYNCS
 OWN_TABLES: Final = ("connections", "restores", "lists")
 """Rows that each have a table of their own."""
 TOPICS_IN_README: Final = 3
+"""How many of etcd's largest leads the README names, so that they fit into one sentence."""
 
 
 class Topic(NamedTuple):
@@ -174,7 +175,7 @@ def _lead(topic: Topic, figures: Iterable[Figure]) -> str:
 
 
 def _rounded(lead: float) -> str:
-    """Leads differ by a fifth between runs, so further digits would be noise."""
+    """Return a factor with one or two digits. Factors differ by a fifth between runs, so more would be noise."""
     return f"{lead:.0f}" if lead >= 3 else f"{lead:.1f}"
 
 

@@ -1,4 +1,4 @@
-"""MkDocs' hooks: they add what lies outside docs/.
+"""MkDocs' hooks: they add the README, the other documents outside docs/, and linked source files to the site.
 
 Documents link to each other and to source files by their paths in the repository, so that they can be read there.
 On the site, each linked file becomes a page. A link to a missing file stays as it is, and fails the build.
