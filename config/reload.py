@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from actcd.config.schema import DECLARED, Config
+from actcd.config.typed import with_whole_paths
 from actcd.inputs.kinds import Input
 
 
@@ -24,9 +25,9 @@ def reload(running: Config, newer: Config, working_dir: str = "") -> Reloaded:
     need_restart: list[str] = []
     for setting, name, _, attribute in DECLARED:
         section, value = getattr(running, name), getattr(getattr(newer, name), attribute)
-        values = value, getattr(section, attribute)
-        if working_dir and setting.kind.input is Input.READ_PATH:
-            values = values[0].replace(f"{working_dir}/", ""), values[1].replace(f"{working_dir}/", "")
+        values = [value, getattr(section, attribute)]
+        if setting.kind.input is Input.READ_PATH:
+            values = [with_whole_paths(setting.kind, each, working_dir) for each in values]
         if values[0] == values[1]:
             continue
         if setting.reloads:

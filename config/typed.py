@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.config.bitnami import PASSWORD_IN_VARIABLE
 from actcd.config.validation import NOT_FILES
 from actcd.config.value_types import LOG_OUTPUTS, TOKEN_OPTIONS
 from actcd.inputs.kinds import read_input
+from actcd.inputs.paths import in_folder
 
 if TYPE_CHECKING:
     from actcd.config.value_types import ValueType
+
+_KEY_FILE: Final = r"(?<=-key=)[^,=]+(?=,|$)"
 
 
 def read_setting(kind: ValueType[Any], value: Any, working_dir: str) -> tuple[Any, list[str]]:
@@ -31,7 +34,14 @@ def read_setting(kind: ValueType[Any], value: Any, working_dir: str) -> tuple[An
     if kind is LOG_OUTPUTS:
         return tuple(sorted({each if each in NOT_FILES else read(each) for each in value})), doubts
     if kind is TOKEN_OPTIONS:
-        return re.sub(r"(?<=-key=)[^,=]+(?=,|$)", read_key, value), doubts
+        return re.sub(_KEY_FILE, read_key, value), doubts
     if value == PASSWORD_IN_VARIABLE:
         return value, []
     return read(value), doubts
+
+
+def with_whole_paths(kind: ValueType[Any], value: str, working_dir: str) -> str:
+    """Return a setting that names files to read, with absolute paths also for those that are missing."""
+    if kind is TOKEN_OPTIONS:
+        return re.sub(_KEY_FILE, lambda found: in_folder(found[0], working_dir), value)
+    return in_folder(value, working_dir)

@@ -11,7 +11,7 @@ from typing import Final
 
 from actcd.inputs.slips import pasting_doubt
 
-# ruff: noqa: PTH109, PTH111, PTH112, PTH118 - Path would change texts, such as ./~ and s3://
+# ruff: noqa: PTH109, PTH111, PTH112, PTH118, PTH120 - Path would change texts, such as ./~ and s3://
 
 _NO_HOMES: Final = ("/", "/nonexistent")
 """What containers and Debian give to accounts without a home folder."""
@@ -34,7 +34,7 @@ def read_path(text: str, working_dir: str = "", *, is_written: bool) -> tuple[st
     """
     if not text:
         return "", ""
-    literal = os.path.join(working_dir, text)
+    literal = in_folder(text, working_dir)
     if not text.startswith("~"):
         if is_written:
             return literal, _doubt(text)
@@ -47,6 +47,20 @@ def read_path(text: str, working_dir: str = "", *, is_written: bool) -> tuple[st
         return meant, pasting_doubt(text)
     advice = f"{meant} exists, too, and is not used" if is_at_home else f"move it to {meant}, or begin it with ./"
     return literal, f"it stays at {literal}, because that exists; {advice}"
+
+
+def in_folder(text: str, working_dir: str) -> str:
+    """Return the path *text* as seen from *working_dir*, which has no symbolic links; unchanged if either is empty.
+
+    A leading `..` is resolved, so that the path still works after the working directory was deleted. A later one stays,
+    because it may follow a link.
+    """
+    if not text or not working_dir:
+        return text
+    while (first := text.partition("/")[0]) in {".", ".."}:
+        working_dir = os.path.dirname(working_dir) if first == ".." else working_dir
+        text = text.removeprefix(first).lstrip("/")
+    return os.path.join(working_dir, text)
 
 
 def in_home(text: str) -> str:
@@ -90,7 +104,7 @@ def _exists(path: str) -> bool:
     try:
         os.lstat(path)
     except PermissionError:
-        return bool(os.path.dirname(path)) and _exists(os.path.dirname(path))  # noqa: PTH120
+        return bool(os.path.dirname(path)) and _exists(os.path.dirname(path))
     except (OSError, ValueError):
         return False
     return True

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 
 from actcd.archive.errors import ArchiveError
 from actcd.core.secret import without_secrets
-from actcd.inputs.paths import in_home
+from actcd.inputs.paths import in_folder, in_home
 from actcd.inputs.slips import has_placeholder
 
 _QUOTES: Final = "\"'`\u2018\u2019\u201a\u201c\u201d\u201e\u00ab\u00bb"
@@ -39,7 +39,7 @@ class Place(NamedTuple):
         """Return a text for this place that means the same in any working directory."""
         is_relative = self.folder and not self.folder.startswith("/")
         return (
-            f"{working_dir}/{self.folder}"
+            in_folder(self.folder, working_dir)
             if is_relative and working_dir and not has_placeholder(working_dir)
             else self.url
         )

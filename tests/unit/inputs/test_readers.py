@@ -125,6 +125,35 @@ def test_a_node_resolves_its_paths_where_it_was_created(tmp_path, monkeypatch):
     assert find_extensions(config.own.extensions)[0].options.folder == f"{tmp_path}/backups"
 
 
+def test_paths_above_the_working_directory_do_not_depend_on_it(tmp_path):
+    """A deployment deletes its old releases, while a member that was started in one of them uses a shared folder."""
+    Path("releases/1").mkdir(parents=True)
+    Path("password").touch()
+    os.chdir("releases/1")
+    text = """
+        data-dir: ../../data
+        wal-dir: ./..//../link/../wal
+        initial-root-password-file: ../../password
+        auth-token: jwt,sign-method=HS256,priv-key=../../password
+        extensions: [{actor: "actcd.extensions.archive:ArchiveActor", options: {to: ../../archive, work-dir: ..}}]
+    """
+    config = loaded(text).config
+    options = find_extensions(config.own.extensions)[0].options
+    assert (config.member.data_dir, config.member.wal_dir) == (f"{tmp_path}/data", f"{tmp_path}/link/../wal")
+    assert config.own.initial_root_password_file == f"{tmp_path}/password"
+    assert (options.to, Path(options.work_dir)) == (f"{tmp_path}/archive", tmp_path / "releases")
+    Path("../../password").unlink()
+    assert reload(config, loaded(text).config, paths.working_folder()).need_restart == ()
+
+
+@pytest.mark.parametrize(
+    ("text", "meant"),
+    [("../../../x", "/x"), ("..x/y", "/a/b/..x/y"), ("/c/../x", "/c/../x"), (".//x", "/a/b/x"), ("../x/", "/a/x/")],
+)
+def test_only_leading_steps_up_are_resolved(text, meant):
+    assert paths.read_path(text, "/a/b", is_written=True)[0] == meant
+
+
 def test_a_path_stays_relative_if_the_working_directory_was_removed():
     Path("gone").mkdir()
     os.chdir("gone")
