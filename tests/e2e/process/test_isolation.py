@@ -132,8 +132,11 @@ def test_the_actors_of_a_member_with_all_features_share_only_the_listed_objects(
 
 @needs_sources
 def test_two_nodes_in_one_program_share_only_the_file_system():
+    def actor_of(ref):
+        return ref._actor if hasattr(ref, "_actor") else ref._actor_weakref()  # from Pykka 4.5 on
+
     def actors_of(node):
-        return [vars(ref._actor_weakref()) for ref in node._host._refs]
+        return [vars(actor_of(ref)) for ref in node._host._refs]
 
     with Node() as one, Node() as other:
         assert set(shared([actors_of(one), actors_of(other)], names_in(CLOSED))) == {"PosixFileSystem"}
