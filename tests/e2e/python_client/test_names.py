@@ -17,7 +17,7 @@ from actcd.net import dialing
 from actcd.net.dns_srv import Srv
 from tests.e2e import releases
 from tests.e2e.grpc_proxies import GrpcProxy, TcpGateway, proxy_of
-from tests.e2e.harness import ACTCD, Server, actcd, running, running_together, wait_for
+from tests.e2e.harness import ACTCD, Server, actcd, reserve_port, running, running_together, wait_for
 from tests.e2e.named_cluster import NAME, named_cluster
 from tests.e2e.python_client.balancers import Relay
 from tests.e2e.python_client.programs import output_of
@@ -257,6 +257,42 @@ def test_commands_and_proxies_leave_the_first_address_of_a_name(fault, names, tm
             each.kill()
         cluster.mend()
         wait_until_the_proxies_serve()
+
+
+@needs_linux
+@pytest.mark.client
+@pytest.mark.parametrize("program", [actcd, pytest.param(releases.etcd, marks=pytest.mark.reference)])
+def test_the_grpc_proxy_uses_one_cluster_when_a_name_moves_to_another(program, names, tmp_path):
+    with closing(reserve_port()) as reservation, ExitStack() as stack:
+        port = reservation.getsockname()[1]
+        addresses = {"blue": ("127.0.0.11", "127.0.0.12"), "green": ("127.0.0.21", "127.0.0.22")}
+        blue, green = (Server(program(), tmp_path / name, name=name) for name in addresses)
+        for server in (blue, green):
+            urls = [f"http://{server.endpoint}", *(f"http://{each}:{port}" for each in addresses[server.name])]
+            server.settings = {**CALM, "listen-client-urls": ",".join(urls)}
+            stack.enter_context(running(server))
+            with Client(server.endpoint, timeout=WAIT_S) as client:
+                client.put("color", server.name)
+                client.admin.add_user("root", "secret")
+                client.admin.enable_auth()
+        names.publish(NAME, *addresses["blue"])
+        proxy = GrpcProxy(
+            proxy_of(actcd(), "grpc-proxy"),
+            tmp_path / "proxy",
+            environment=names.environment,
+            behind=[f"{NAME}:{port}"],
+        )
+        stack.enter_context(running(proxy))
+        connected_count = partial(proxy.metric, "actcd_proxy_endpoints_connected")
+        wait_for(lambda: connected_count() == 3, WAIT_S, "all are connected")
+        names.publish(NAME, *addresses["green"])
+        wait_for(lambda: "at 127.0.0.22" in proxy.log_tail(), WAIT_S, "the proxy has tried the new addresses")
+        assert connected_count() == 3
+        assert "another cluster" in proxy.log_tail()
+        blue.kill()
+        wait_for(lambda: proxy.log_tail().count("at 127.0.0.22") > 1 and connected_count() == 3, WAIT_S, "it has moved")
+        with Client(proxy.endpoint, user="root:secret", timeout=WAIT_S) as client:
+            assert client.get("color").text == "green"
 
 
 @needs_linux

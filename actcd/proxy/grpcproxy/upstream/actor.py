@@ -232,7 +232,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
         pause_s, is_logged = RECONNECT_S, False
         while True:
             try:
-                channel = await self._connect(endpoint)
+                link = await self._open(endpoint)
             except (WireError, OSError, ValueError) as error:
                 if not is_logged:
                     is_logged = True
@@ -241,7 +241,7 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                 pause_s = min(2 * pause_s, RECONNECT_S_MAX)
                 continue
             pause_s, is_logged = RECONNECT_S, False
-            member.link = Link(channel)
+            member.link, channel = link, link.channel
             member.waiting = WaitingCalls(lambda: self._connect(endpoint))
             self._run(self._check_health(endpoint, member.link))
             self._run(self._limit_stay(endpoint, member.link))
@@ -256,6 +256,38 @@ class UpstreamActor(NodeActor[UpstreamMessage]):
                     self._rotation.ready(endpoint, yes=False)
                 channel.drain(LEAVING_S)
                 member.waiting.retire()
+
+    async def _open(self, endpoint: str) -> Link:
+        """Connect to *endpoint*.  Raises WireError, OSError and ValueError."""
+        link = Link(await self._connect(endpoint))
+        try:
+            await self._keep_to_one_cluster(endpoint, link)
+        except BaseException:
+            await link.channel.close()
+            raise
+        return link
+
+    async def _keep_to_one_cluster(self, endpoint: str, link: Link) -> None:
+        """Refuse the new *link*, or drop the others of its name, if they have reached different clusters.
+
+        A name may move to another cluster while the former one still runs.  The name's own connection decides.
+        """
+        name, address = split_address(endpoint)
+        if not any(each != name and split_address(each)[0] == name for each in self._members):
+            return
+        await link.identify(now() + CONNECT_WAIT_S)
+        if self._rotation.is_ready(name):
+            await self._link_to(name).identify(now() + CONNECT_WAIT_S)
+        others = [
+            each
+            for each in filter(self._rotation.is_ready, self._rotation.endpoints)
+            if split_address(each)[0] == name and self._link_to(each).cluster_id not in {None, 0, link.cluster_id}
+        ]
+        if others and link.cluster_id:
+            if address:
+                raise WireError(f"it belongs to another cluster than {others[0]}")
+            self._rotation.replace(each for each in self._rotation.endpoints if each not in others)
+            self._follow_endpoints()
 
     async def _check_health(self, endpoint: str, link: Link) -> None:
         """Check the member while *link* is its connection.  A denied permission counts as an answer."""
