@@ -136,6 +136,8 @@ class Candidates:
         self._ranks: dict[Endpoint, int] = {}
         """The order of endpoints with addresses: negative after a success, and positive after a failure."""
         self._outcomes = count(1)
+        self.has_served = False
+        """Whether any address has served."""
 
     def replace(self, endpoints: list[Endpoint], shuffle: Callable[[list[Endpoint]], None] | None = None) -> None:
         """Replace the endpoints.  The current one stays first if it is among them."""
@@ -166,7 +168,7 @@ class Candidates:
     def prefer(self, endpoint: Endpoint) -> None:
         """Try *endpoint* first from now on."""
         if endpoint.address is not None:
-            self._ranks[endpoint] = -next(self._outcomes)
+            self._ranks[endpoint], self.has_served = -next(self._outcomes), True
         endpoints, endpoint = self.all, endpoint.as_listed
         if endpoint in endpoints[1:]:
             first = endpoints.index(endpoint)

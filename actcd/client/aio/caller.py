@@ -53,6 +53,8 @@ __all__ = ["Caller", "Exchange", "Line", "Login"]
 
 CONNECT_S_MIN: Final = 0.1
 """Seconds for a new connection, even if the call has less time left."""
+ADDRESS_S_MIN: Final = 1.0
+"""Seconds that one address of a name does not share with the others, because all may be one distant load balancer."""
 CONNECT_FACTOR_MAX: Final = 4
 """While all endpoints time out, the link may be slow, so the timeout for connecting grows up to this factor."""
 IDLE_S_MAX: Final = 30.0
@@ -305,7 +307,7 @@ class Caller:
         timeout_s = min(left_s / 2, self.settings.connect_timeout_s) if self.candidates.all else left_s
         try:
             with srv.look_up(self.settings) as lookup:
-                records = await result_of(lookup, timeout_s, self.closing)
+                records = await result_of(lookup, timeout_s, self.closing, self._patience_s(deadline_s))
             self.candidates.replace(srv.endpoints_in(records, self.settings))
         except (OSError, LookupFailed) as error:
             reasons[self.settings.srv_domain] = str(error)
@@ -387,13 +389,21 @@ class Caller:
         factor = min(1 + self._timeouts_count // len(self.candidates.all), CONNECT_FACTOR_MAX)
         return max(min(factor * self.settings.connect_timeout_s, left_s if is_last else left_s / 2), CONNECT_S_MIN)
 
+    def _patience_s(self, deadline_s: float) -> float:
+        """Return how long a new client waits for DNS.  Earlier clients' addresses may be of a replaced cluster."""
+        return 0.0 if self.candidates.has_served else min(self.settings.connect_timeout_s, (deadline_s - now()) / 2)
+
     async def _connect_to(self, route: Route, deadline_s: float, *, is_last: bool) -> Channel:
         self._retire()
         endpoint, began_s = route.endpoint, now()
         try:
-            await route.look_up(self._attempt_s(deadline_s, is_last=is_last), self.closing)
-            is_last &= not route.has_several_members
-            channel = await route.connect(self._attempt_s(deadline_s, is_last=is_last))
+            await route.look_up(
+                self._attempt_s(deadline_s, is_last=is_last), self.closing, self._patience_s(deadline_s)
+            )
+            timeout_s = self._attempt_s(deadline_s, is_last=is_last)
+            if route.has_several_members:
+                timeout_s = min(timeout_s, max(self._attempt_s(deadline_s, is_last=False), ADDRESS_S_MIN))
+            channel = await route.connect(timeout_s)
         finally:
             self._leaderless.prolong(now() - began_s)
         self._channels.append(channel)

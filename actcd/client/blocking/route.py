@@ -39,13 +39,13 @@ class Route:
     def has_several_members(self) -> bool:
         return has_several_hosts(self.untried)
 
-    def look_up(self, timeout_s: float, closing: Signal) -> None:
+    def look_up(self, timeout_s: float, closing: Signal, patience_s: float = 0.0) -> None:
         """Find the addresses, unless some are left, or a proxy finds them.  Raises OSError, ValueError and Closed."""
         host, port = self.endpoint.host, self.endpoint.port
         if self.untried or port is None or self._settings.proxies.for_host(host, port, secure=True):
             return
         with look_up(host, port) as lookup:
-            found = result_of(lookup, timeout_s, closing)
+            found = result_of(lookup, timeout_s, closing, patience_s)
         self.untried = self._candidates.addresses_in_order(self.endpoint, found)
         self.lookup_failure = lookup.failure
 
@@ -66,9 +66,12 @@ class Route:
         return Channel.connect(self.endpoint, context, settings.limits, left_s, settings.proxies, plug)
 
 
-def result_of(lookup: Lookup[T], timeout_s: float, closing: Signal) -> T:
-    """Return the result of *lookup* within *timeout_s*; raises its error, TimeoutError and Closed."""
-    deadline_s = now() + lookup.wait_limit_s(timeout_s)
+def result_of(lookup: Lookup[T], timeout_s: float, closing: Signal, patience_s: float) -> T:
+    """Return the result of *lookup* within *timeout_s*; raises its error, TimeoutError and Closed.
+
+    Its last answer is not used before *patience_s*, unless the lookup fails.
+    """
+    deadline_s = now() + max(lookup.wait_limit_s(timeout_s), patience_s)
     while not lookup.is_over and (left_s := deadline_s - now()) > 0:
         if closing.count:
             raise Closed("the client is closed")

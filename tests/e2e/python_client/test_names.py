@@ -97,6 +97,29 @@ def test_a_client_follows_the_answers_of_a_slow_name_server(member, make_client,
     assert client.revision()
 
 
+def test_a_new_client_waits_for_a_slow_name_server(member, make_client, names, monkeypatch):
+    """The addresses that an earlier client has found may be those of a replaced cluster."""
+    monkeypatch.setattr("actcd.net.lookups.PATIENCE_S", 0)
+    with closing(Relay(member)) as former:
+        names.publish(NAME, former.endpoint)
+        assert make_client(NAME, timeout=WAIT_S).revision()
+        names.publish(NAME, member.endpoint)
+        names.answer(delay_s=0.2)
+        client = make_client(NAME, timeout=WAIT_S, connect_timeout=WAIT_S)
+        assert client.revision()
+        assert client._caller._present.channel.endpoint.address[4][1] == member.client_port
+
+
+def test_several_addresses_leave_a_short_timeout_to_a_distant_host(member, make_client, names):
+    """A connection takes more than half of the timeout."""
+    with ExitStack() as stack:
+        relays = [stack.enter_context(closing(Relay(member))) for _ in range(3)]
+        for relay in relays:
+            relay.greeting_delay_s = 0.55
+        names.publish(NAME, *(relay.endpoint for relay in relays))
+        wait_for(partial(succeeds, make_client(NAME, timeout=1).revision), WAIT_S / 2, "a read succeeds")
+
+
 def test_a_name_that_no_longer_exists_is_not_reached(member, make_client, names):
     names.publish(NAME, member.endpoint)
     connected = make_client(NAME, timeout=WAIT_S)
