@@ -21,7 +21,7 @@ from tests.sim.settings import from_seed
 from tests.support.samples import sampled
 
 ROOT = Path(__file__).resolve().parents[2]
-SEEDS = (1, 4, 5, 6, 7)
+SEEDS = (1, 4, 5, 6, 13)
 """Clusters of one, three and five members, some with membership changes.  They were chosen for different faults and
 short run times."""
 PLANTED_SEEDS_MAX = 50
@@ -29,12 +29,13 @@ PLANTED_SEEDS_MAX = 50
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 10,
-    "checkpoint-before-commit": 10,
+    "cache-is-durable": 8,
+    "checkpoint-before-commit": 2,
     "entries-behind-snapshot": 10,
-    "hang-at-second-snapshot": 6,
+    "hang-at-second-snapshot": 11,
+    "header-of-the-newest": 5,
     "keep-received-snapshots": 6,
-    "live-keys-last": 18,
+    "live-keys-last": 22,
     "overtake-checkpoints": 2,
     "read-without-quorum": 3,
     "renew-revoked-leases": 2,
