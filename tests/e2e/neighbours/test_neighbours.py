@@ -48,9 +48,12 @@ def test_a_go_client_cancels_many_watchers_at_once_and_keeps_its_stream(make_ser
 @pytest.mark.parametrize("program", [actcd, releases.etcd])
 @pytest.mark.parametrize("connections_count", [30, 300])
 def test_light_reads_do_not_wait_for_a_crowd_of_lists(make_server, connections_count, program):
-    """The wait is counted in lists, so it does not depend on the machine's speed."""
+    """The wait is counted in lists, so it depends little on the machine's speed.
+
+    With fewer keys, a fast server keeps pace with the client, and the count shows the client's own backlog.
+    """
     oldest = pb.RangeRequest(**DATA, limit=1, sort_target="CREATE", sort_order="ASCEND")
-    load, server = Load("KV/Range", oldest, 300, keys=(4000, 20)), make_server(program())
+    load, server = Load("KV/Range", oldest, 300, keys=(8000, 20)), make_server(program())
     prepare(server, load)
     waits = asyncio.run(lists_during_light_reads(server.endpoint, load, connections_count))
     print(f"a crowd of lists on {connections_count} connections, {server.program.name}: at most {max(waits)} lists")
