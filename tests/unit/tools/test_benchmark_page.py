@@ -89,7 +89,7 @@ def test_the_readme_has_both_programs_headline_figures_and_the_losses():
     assert re.search(r"(?m)^etcd is ahead in \[\d+ areas\].*: [^;]+; [^;]+; [^;]+ \(2.0 times\)\.$", text)
 
 
-@pytest.mark.parametrize(("lead", "shown"), [(1.06, "1.1"), (2.69, "2.7"), (3.2, "3"), (13.35, "13")])
+@pytest.mark.parametrize(("lead", "shown"), [(1.04, "1.04"), (1.06, "1.1"), (2.69, "2.7"), (3.2, "3"), (13.35, "13")])
 def test_the_readme_names_etcds_largest_lead_first_and_rounds_it(lead, shown):
     speed = load(SPEED)
     leads = {"^memory, empty": lead, "^count of": 1.01}
