@@ -17,6 +17,7 @@ import grpc.aio
 from actcd.proto.rpc_pb2 import PutRequest, PutResponse, RangeResponse, TxnResponse
 from actcd.testing.history.real_time import Asked
 from tests.e2e.client import aio_channel
+from tests.e2e.grpc_proxies import TcpGateway
 from tests.sim import operations
 from tests.sim.model import Model
 
@@ -102,7 +103,12 @@ class WorkloadClient:
             while not self._workload.ended:
                 if self._random.random() < MOVES:
                     self._member = self._random.choice(self._workload.members)
-                await self._ask(channels[self._member.name], self._choose())
+                name = self._member.name
+                code = await self._ask(channels[name], self._choose())
+                if code == grpc.StatusCode.DEADLINE_EXCEEDED and isinstance(self._workload.proxy, TcpGateway):
+                    # The gateway cannot leave a hung member, and all connections may lead to the same one.
+                    await channels[name].close()
+                    channels[name] = aio_channel(self._workload.proxy.endpoint)
                 await asyncio.sleep(self._random.expovariate(1.0 / self._workload.think_s))
         finally:
             for channel in channels.values():
@@ -133,18 +139,19 @@ class WorkloadClient:
             case _:
                 return operations.read(truth, *some_range, serializable=False)
 
-    async def _ask(self, channel: grpc.aio.Channel, operation: Operation) -> None:
+    async def _ask(self, channel: grpc.aio.Channel, operation: Operation) -> grpc.StatusCode:
         workload, member = self._workload, self._member
         at, began_s = workload.life_of(member), time.monotonic()
         answer: bytes | None = None
-        refused = False
+        code, refused = grpc.StatusCode.OK, False
         try:
             call: Any = channel.unary_unary(operation.method)
             answer = await call(
                 operation.payload, timeout=self._random.choice(PATIENCE_S), metadata=workload.metadata()
             )
         except grpc.aio.AioRpcError as error:
-            refused = error.code() in REFUSALS
+            code = error.code()
+            refused = code in REFUSALS
             if not refused:
                 self._member = self._random.choice(workload.members)
                 await asyncio.sleep(AFTER_ERROR_S)
@@ -156,6 +163,7 @@ class WorkloadClient:
         workload.history.append(Asked(self.name, at, operation, began_s, ended_s, answer, refused))
         if answer is not None:
             self._learn(operation, answer)
+        return code
 
     def _learn(self, operation: Operation, answer: bytes) -> None:
         """Record the revisions of keys, so that transactions refer to existing ones."""
