@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from contextlib import suppress
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.config.durations import format_duration
 from actcd.net.accepting import accept_connections, cancel_and_wait
@@ -31,6 +31,13 @@ FIRST_RETRY_S = 0.5
 PIECE_BYTES_MAX = 1 << 16
 
 
+class Ends(NamedTuple):
+    """Identifies a connection.  Its source alone does not: connections to different destinations can share a port."""
+
+    source: object
+    destination: object
+
+
 class TcpProxy:
     """Forwards connections.  Everything happens in the event loop that runs it."""
 
@@ -41,8 +48,8 @@ class TcpProxy:
         self._logger = logger
         self._retries: dict[Remote, asyncio.Task[None]] = {}
         self._dialling: dict[socket.socket, Remote] = {}
-        self._outgoing: dict[object, Remote] = {}
-        """The remotes of open connections, by the local address of the connection."""
+        self._outgoing: dict[Ends, Remote] = {}
+        """The remotes of open connections."""
 
     async def run(self, listener: socket.socket) -> None:
         """Serve on *listener* until cancelled.  Raises OSError if the listener fails."""
@@ -56,30 +63,29 @@ class TcpProxy:
         self._logger.warning("cannot accept a connection; trying again", error=error.strerror)
 
     async def _serve(self, incoming: socket.socket, address: object) -> None:
-        own = self._own(_end(address))
+        own = self._own(Ends(_end(address), _end(incoming.getsockname())))
         if own is not None:
             self._deactivate(own, "it is this gateway itself", self._retry_s)
             return
-        outgoing = await self._dial_any()
-        if outgoing is None:
+        dialled = await self._dial_any()
+        if dialled is None:
             return
-        local = _end(outgoing.getsockname())
+        outgoing, ends = dialled
         try:
             _send_at_once(incoming)
             await pass_on(incoming, outgoing)
         finally:
-            self._outgoing.pop(local, None)
+            self._outgoing.pop(ends, None)
             outgoing.close()
 
-    def _own(self, address: object) -> Remote | None:
-        """Return the remote of a connection from *address* if the gateway itself has dialled it."""
+    def _own(self, ends: Ends) -> Remote | None:
+        """Return the remote of an incoming connection if the gateway itself has dialled it."""
         for dialled, remote in self._dialling.items():
-            with suppress(OSError):
-                if _end(dialled.getsockname()) == address:
-                    return remote
-        return self._outgoing.get(address)
+            if _ends_of(dialled) == ends:
+                return remote
+        return self._outgoing.get(ends)
 
-    async def _dial_any(self) -> socket.socket | None:
+    async def _dial_any(self) -> tuple[socket.socket, Ends] | None:
         tried: list[Remote] = []
         while (remote := self._remotes.pick(tried)) is not None:
             tried.append(remote)
@@ -89,8 +95,9 @@ class TcpProxy:
             except OSError as error:
                 self._deactivate(remote, error.strerror or str(error) or "no answer", min(FIRST_RETRY_S, self._retry_s))
                 continue
-            self._outgoing[_end(outgoing.getsockname())] = remote
-            return outgoing
+            ends = _ends_of(outgoing)
+            self._outgoing[ends] = remote
+            return outgoing, ends
         return None
 
     async def _dial(self, remote: Remote, turn: int = 0) -> socket.socket:
@@ -174,6 +181,14 @@ async def _pass_on(source: socket.socket, sink: socket.socket, *, has_requests: 
         drop_tracebacks(error)
         return False
     return True
+
+
+def _ends_of(outgoing: socket.socket) -> Ends:
+    """Return the ends of a dialled connection.  Both are None unless it is established."""
+    try:
+        return Ends(_end(outgoing.getsockname()), _end(outgoing.getpeername()))
+    except OSError:
+        return Ends(None, None)
 
 
 def _end(address: object) -> object:

@@ -9,8 +9,10 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from actcd.net.dns_srv import Srv
+from actcd.proxy.tcpproxy import tcp_proxy
 from actcd.proxy.tcpproxy.remotes import Remotes
 from actcd.proxy.tcpproxy.tcp_proxy import TcpProxy
+from tests.support.linux import needs_linux
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -137,6 +139,32 @@ def test_a_connection_that_leads_back_is_cut() -> None:
 
     log = through([], client)
     assert log.events == ["ready to proxy client requests", "deactivated endpoint"]
+
+
+@needs_linux
+def test_a_client_with_the_source_port_of_an_outgoing_connection_is_served(monkeypatch) -> None:
+    """The kernel gives one source port to several connections if their destinations differ."""
+
+    def bind_shared(connection: socket.socket, port: int = 0) -> None:
+        if not connection.getsockname()[1]:
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            connection.bind(("127.0.0.1", port))
+
+    monkeypatch.setattr(tcp_proxy, "_send_at_once", bind_shared)  # the gateway calls it before it connects
+
+    def connect_twice(port: int) -> None:
+        with socket.create_connection(("127.0.0.1", port)), socket.socket() as second:
+            outgoing, source = server.accept()
+            with outgoing:
+                bind_shared(second, source[1])
+                second.connect(("127.0.0.1", port))
+                server.accept()[0].close()
+
+    with listening() as server:
+        server.settimeout(WAIT_S / 2)
+        target = Srv("127.0.0.1", server.getsockname()[1])
+        log = through([target], lambda port, _log: asyncio.to_thread(connect_twice, port))
+    assert log.events == ["ready to proxy client requests"]
 
 
 def test_without_any_member_connections_are_closed() -> None:
