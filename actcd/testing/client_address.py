@@ -116,6 +116,7 @@ class ClientAddresses:
             for each in (incoming, outgoing):
                 each.setblocking(False)
                 each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            outgoing.bind(("127.0.0.1", 0))  # otherwise a connection to another node can get the same port
             await self._loop.sock_connect(outgoing, ("127.0.0.1", port))
             self._names["{}:{}".format(*outgoing.getsockname())] = client
             await pass_on(incoming, outgoing)
