@@ -122,6 +122,11 @@ def accepts_a_put(server: Server) -> bool:
         return not isinstance(outcome(lambda: client.kv.Put(put, timeout=2.0)), Failure)
 
 
+def accepts_a_deletion(client: Stubs) -> bool:
+    absent = rpc_pb2.DeleteRangeRequest(key=b"absent")
+    return outcome(lambda: client.kv.DeleteRange(absent, timeout=CALL_TIMEOUT_S)) != NO_SPACE
+
+
 @pytest.mark.parametrize(
     ("make_disk", "value_bytes"),
     [(small_disk, 1_000_000), (small_disk, 50_000), pytest.param(btrfs_quota, 50_000, marks=pytest.mark.extended)],
@@ -148,6 +153,8 @@ def test_clients_can_free_space_on_a_full_disk(
             start_on_full_disk(server)
             assert revisions(client) == acknowledged
 
+            if make_disk is btrfs_quota:  # the first measurement still counts the reserve that the start has deleted
+                wait_for(lambda: accepts_a_deletion(client), CALL_TIMEOUT_S, "the member has measured again")
             make_room(client, lease)
             wait_for(lambda: accepts_a_put(server), CALL_TIMEOUT_S, "writes work again")
 
