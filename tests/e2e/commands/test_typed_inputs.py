@@ -210,7 +210,8 @@ import signal, sys, time
 signal.signal(signal.SIGTERM, signal.default_int_handler)
 try:
     print("running", flush=True)
-    time.sleep(600)
+    for _ in range(12_000):  # Python handles a signal that arrives just before a sleep only after it
+        time.sleep(0.05)
 finally:
     print("cleaning up", flush=True)
     sys.stdin.readline()
