@@ -78,6 +78,11 @@ class Workload:
     metadata: Callable[[], tuple[tuple[str, str], ...]] = tuple
     """Returns the metadata for a new call."""
 
+    @property
+    def is_behind_gateway(self) -> bool:
+        """Whether clients must reconnect after a timeout, because the TCP gateway cannot leave a hung member."""
+        return isinstance(self.proxy, TcpGateway)
+
     def life_of(self, member: MemberProcess) -> str:
         """Return a name for the current process of *member*."""
         return f"{member.name} in life {self.lives.get(member.name, 0)}"
@@ -105,8 +110,7 @@ class WorkloadClient:
                     self._member = self._random.choice(self._workload.members)
                 name = self._member.name
                 code = await self._ask(channels[name], self._choose())
-                if code == grpc.StatusCode.DEADLINE_EXCEEDED and isinstance(self._workload.proxy, TcpGateway):
-                    # The gateway cannot leave a hung member, and all connections may lead to the same one.
+                if code == grpc.StatusCode.DEADLINE_EXCEEDED and self._workload.is_behind_gateway:
                     await channels[name].close()
                     channels[name] = aio_channel(self._workload.proxy.endpoint)
                 await asyncio.sleep(self._random.expovariate(1.0 / self._workload.think_s))

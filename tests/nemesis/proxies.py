@@ -18,7 +18,6 @@ import grpc.aio
 from actcd.proto.rpc_pb2 import LeaseGrantRequest, LeaseKeepAliveRequest
 from actcd.testing.history.revisions import Failure
 from tests.e2e.client import CALL_TIMEOUT_S, aio_channel, connect, stubs
-from tests.e2e.grpc_proxies import TcpGateway
 from tests.e2e.harness import wait_for
 from tests.nemesis.faults import Nemesis
 from tests.nemesis.watchers import EVERYTHING, RETRY_S, Watcher
@@ -48,7 +47,7 @@ async def reconnecting(workload: Workload, use: Callable[[grpc.aio.Channel], Awa
 
 
 def patience_s(workload: Workload) -> float | None:
-    return GATEWAY_PATIENCE_S if isinstance(workload.proxy, TcpGateway) else None
+    return GATEWAY_PATIENCE_S if workload.is_behind_gateway else None
 
 
 class LeaseHolder:
