@@ -167,6 +167,30 @@ def test_a_client_with_the_source_port_of_an_outgoing_connection_is_served(monke
     assert log.events == ["ready to proxy client requests"]
 
 
+def test_a_client_is_served_while_the_gateway_dials_for_another(monkeypatch) -> None:
+    """The socket of that attempt has no destination yet, which the check for the gateway's own connections reads."""
+    connect, dialling = tcp_proxy.connect_async, asyncio.Event()
+
+    async def hang_once(host, port, prepare, **options):
+        if not dialling.is_set():
+            with socket.socket() as attempt:
+                prepare(attempt)
+                dialling.set()
+                await asyncio.Event().wait()
+        return await connect(host, port, prepare, **options)
+
+    monkeypatch.setattr(tcp_proxy, "connect_async", hang_once)
+
+    async def client(port: int, _log: Log) -> None:
+        async with await asyncio.start_server(shouting, sock=server):
+            with socket.create_connection(("127.0.0.1", port)):
+                await dialling.wait()
+                assert await said_through(port, b"a") == b"A"
+
+    with listening() as server:
+        through([Srv("127.0.0.1", server.getsockname()[1])], client)
+
+
 def test_without_any_member_connections_are_closed() -> None:
     """They are closed immediately, so that clients try other endpoints."""
     with listening() as gone:
