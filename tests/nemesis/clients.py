@@ -46,7 +46,7 @@ MOVES: Final = 0.2
 """Probability that a client changes to another member."""
 
 COMPACT_BEHIND: Final = 100
-"""The number of revisions by which every recorder must be ahead of a compaction."""
+"""A compaction keeps this many revisions before the last one that all recording watchers have received."""
 
 REFUSALS: Final = frozenset(
     {

@@ -175,7 +175,7 @@ def _lead(topic: Topic, figures: Iterable[Figure]) -> str:
 
 
 def _rounded(lead: float) -> str:
-    """Return a factor with as few digits as show a lead. Factors differ by a fifth between runs, so more is noise."""
+    """Return a factor with one or two digits, since runs differ by a fifth; with three if it would read 1.0."""
     if lead < 1.05:
         return f"{lead:.2f}"
     return f"{lead:.0f}" if lead >= 3 else f"{lead:.1f}"

@@ -210,7 +210,7 @@ import signal, sys, time
 signal.signal(signal.SIGTERM, signal.default_int_handler)
 try:
     print("running", flush=True)
-    for _ in range(12_000):  # Python handles a signal that arrives just before a sleep only after it
+    for _ in range(12_000):  # short sleeps: a signal that arrives just before one is handled only at its end
         time.sleep(0.05)
 finally:
     print("cleaning up", flush=True)
