@@ -19,6 +19,7 @@ COMMITS = {
     "0.6.0": "78ba11be",
     "0.7.0": "95ef6866",
     "0.8.0": "24abcce5",
+    "0.9.0": "bc0c4c1c",
 }
 """The commit of each release, oldest first."""
 PREVIOUS_VERSION, PREVIOUS = list(COMMITS.items())[-1]
