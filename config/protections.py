@@ -16,7 +16,6 @@ if TYPE_CHECKING:
 _ALWAYS: Final = {
     ROOT_PASSWORD_FILE: "authentication stays off",
     "auth-password-characters-min": "passwords of any length are accepted",
-    "cors": "pages of any origin may send requests",
     "host-whitelist": "requests for any host name are answered",
 }
 _WITH_CLIENT_TLS: Final = {

@@ -634,7 +634,7 @@ class Security(NamedTuple):
         check=checks.known_tls_version,
     )
     cors: tuple[str, ...] = setting(
-        "cors", ALLOWED, ("*",), "Origins that may send requests from browsers (* means all)."
+        "cors", ALLOWED, (), "Origins of web pages that may send requests, such as https://example.org (* means all)."
     )
     host_whitelist: tuple[str, ...] = setting(
         "host-whitelist",

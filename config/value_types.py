@@ -233,13 +233,9 @@ SEATS: ValueType[tuple[Seat, ...]] = ValueType(
     lambda seats: [str(seat) for seat in seats],
 )
 ALLOWED: ValueType[tuple[str, ...]] = ValueType(
-    "list",
-    lambda text: _split(text) or ("*",),
-    lambda value: _split(_joined(value)) or ("*",),
-    ",".join,
-    ",".join,
+    "list", _split, lambda value: _split(_joined(value)), ",".join, ",".join
 )
-"""Comma-separated in flags and in the file, which may also have a list; empty allows everything."""
+"""Comma-separated in flags and in the file, which may also have a list."""
 LIST: ValueType[tuple[str, ...]] = ValueType("list", _split, _texts_of, ",".join, list)
 """Comma-separated in a flag, a YAML list in the file."""
 LOG_OUTPUTS: ValueType[tuple[str, ...]] = LIST._replace(input=Input.WRITTEN_PATH)

@@ -124,6 +124,8 @@ class ExtensionRoutes(NamedTuple):
     guards: tuple[Guard, ...] = ()
     is_inside: bool = False
     """Whether the listener is the one that extensions call."""
+    hosts: frozenset[str] = frozenset()
+    """Host names under which browsers open the pages, as the console's option `hosts` gives them."""
 
     def updated(self, newer: ExtensionRoutes, backend: ExtensionBackend, clock: Clock) -> ExtensionRoutes:
         """Return *newer* for one listener, as an instance of this class."""

@@ -60,6 +60,8 @@ class Declared(NamedTuple):
     """Paths in the class's lists that are not declared public, but are open."""
     mistakes: tuple[tuple[str, str], ...] = ()
     """Each method whose declaration probably has no effect, with the remedy."""
+    hosts: tuple[str, ...] = ()
+    """Host names under which browsers open the pages. Only the console's options have them."""
 
     @property
     def paths(self) -> tuple[str, ...]:
@@ -157,8 +159,9 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
         raise DeclarationError("a guard cannot be leader_only, because each member checks the writes that it receives")
     undecided = tuple(path for path in listed if path not in _paths(make, "public_routes"))
     mistakes = tuple(_mistakes(make, marked, routes.values()))
+    hosts = getattr(options, "console_hosts", ())
     return Declared(
-        tuple(dict.fromkeys(pages)), tuple(methods), tuple(streams), routes, tuple(guards), undecided, mistakes
+        tuple(dict.fromkeys(pages)), tuple(methods), tuple(streams), routes, tuple(guards), undecided, mistakes, hosts
     )
 
 

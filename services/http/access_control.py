@@ -42,8 +42,10 @@ class HttpOptions(NamedTuple):
     serves: ListenerRole = ListenerRole.ALL
     gateway: bool = True
     """Whether the JSON gateway is served."""
-    origins: frozenset[str] = frozenset((ANY,))
-    """Origins from which browsers may call."""
+    origins: frozenset[str] = frozenset()
+    """Origins from which browsers may call, besides the listener's own."""
+    own_names: frozenset[str] = frozenset()
+    """Host names that the configuration gives to this member."""
     hosts: frozenset[str] = frozenset((ANY,))
     """Host names that requests may address; empty for any."""
     profiles: Mapping[str, Profile] = {}

@@ -1,13 +1,12 @@
 """Handles the HTTP requests of a client listener: first the access rules, then the gateway or a page.
 
-Order and texts are those of etcd.
+Order and texts are those of etcd, which refuses no origin.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from actcd.net.http1.websocket import wants_websocket
 from actcd.services.extension_routes import NO_ADDITIONS, ExtensionRoutes
 from actcd.services.gateway.handler import OLD_PREFIXES, PREFIX, Gateway
 from actcd.services.gateway.host import MemberHost
@@ -21,6 +20,7 @@ from actcd.services.http.access_control import (
     unknown_host,
 )
 from actcd.services.http.clean_path import clean_path, redirect
+from actcd.services.http.origins import is_allowed, is_from_own_page, refuse_origin
 from actcd.services.http.status import StatusHandler
 
 if TYPE_CHECKING:
@@ -40,7 +40,7 @@ class ClientHttp:
         self, node: EtcdServer, routes: Routes, options: HttpOptions, additions: ExtensionRoutes = NO_ADDITIONS
     ) -> None:
         self._node = node
-        self._options = options
+        self._configured = options
         self.set_routes(routes, additions)
         self._pages = StatusHandler(
             node, options.profiles, options.lines, for_metrics=options.serves is ListenerRole.METRICS
@@ -48,6 +48,7 @@ class ClientHttp:
 
     def set_routes(self, routes: Routes, additions: ExtensionRoutes) -> None:
         self._additions = additions
+        self._options = self._configured._replace(own_names=self._configured.own_names | additions.hosts)
         host = MemberHost(self._node)
         self._gateway = Gateway(host, routes, self._options.message_bytes_max) if self._options.gateway else None
 
@@ -63,7 +64,9 @@ class ClientHttp:
             return
         if serves is ListenerRole.METRICS:
             clean = clean_path(request.path)
-            if clean == request.path or request.method == "CONNECT":
+            if not is_allowed(request, self._options.origins):
+                refuse_origin(request, responder)
+            elif clean == request.path or request.method == "CONNECT":
                 self._pages.handle(request, responder)
             else:
                 redirect(clean, request, responder)
@@ -105,12 +108,10 @@ def route(
     elif gateway is not None and path.startswith(PREFIX) and relies_on_certificate:
         responder.reply(400, PLAIN, CERTIFICATE_IGNORED)
         return
-    origin = request.headers.get("origin", "")
-    if origin and not cors_headers(options, origin) and wants_websocket(request.headers):
-        # Browsers send no preflight request for a WebSocket, so foreign origins must be rejected here.
-        responder.reply(403, PLAIN, b"Forbidden\n")
+    if not (is_allowed(request, options.origins) or is_from_own_page(request, options.own_names)):
+        refuse_origin(request, responder)
         return
-    added = cors_headers(options, origin)
+    added = cors_headers(options, request.headers.get("origin", ""))
     if added:
         responder = HeaderResponder(responder, added)
     clean = path if request.method == "CONNECT" else clean_path(path)

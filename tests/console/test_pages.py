@@ -428,6 +428,39 @@ def test_a_rebound_name_gets_no_page(browser: Any, server: Server) -> None:
         expect(page.get_by_text("evil.example is not a name of this console")).to_be_visible()
 
 
+CALLS: Final = """async url => {
+    const body = JSON.stringify({key: btoa("by a page")}), socket = new WebSocket(`ws${url.slice(4)}/v3/watch`);
+    const watches = await new Promise(done => { socket.onopen = () => done(true); socket.onerror = () => done(false) });
+    await fetch(url + "/v3/kv/put", {method: "POST", mode: "no-cors", body});
+    const reads = await fetch(url + "/v3/kv/range", {method: "POST", body}).then(answer => answer.ok, () => false);
+    return [watches, reads]}"""
+
+
+@pytest.mark.parametrize(("cors", "is_served"), [(None, False), ("http://a", False), ("*", True), ("{}", True)])
+def test_another_site_reaches_the_store_only_if_cors_names_it(browser, tmp_path, elsewhere, cors, is_served):
+    settings = {"cors": cors.format(elsewhere)} if cors else {}
+    with running(Server(actcd(), tmp_path, settings)) as member, visiting(browser, elsewhere) as page:
+        assert page.evaluate(CALLS, f"http://{member.endpoint}") == [is_served, is_served]
+        with connect(member.endpoint) as client:
+            assert client.kv.Range(pb.RangeRequest(key=b"by a page")).count == is_served
+
+
+def test_a_page_under_a_rebound_name_cannot_reach_the_store(browser, server):
+    url = f"http://evil.example:{server.client_port}"
+    with visiting(browser, f"{url}/version") as page:
+        assert page.evaluate(CALLS, url) == [False, False]
+    with connect(server.endpoint) as client:
+        assert client.kv.Range(pb.RangeRequest(key=b"by a page")).count == 0
+
+
+def test_the_console_works_under_a_name_of_its_options(browser, tmp_path):
+    with (
+        running(Server(actcd(), tmp_path, extension(hosts=["ours.example"]))) as member,
+        visiting(browser, f"http://ours.example:{member.client_port}/console") as page,
+    ):
+        expect(page.locator(".role.leader")).to_have_count(1)
+
+
 CROSSED_ACTORS: Final = """() => {
   const points = [...document.querySelectorAll(".arrows .flow")].flatMap((path) => Array.from({ length: 100 },
     (_, step) => path.getPointAtLength(path.getTotalLength() * step / 99).matrixTransform(path.getScreenCTM())));

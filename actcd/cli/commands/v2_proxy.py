@@ -111,6 +111,7 @@ def plan(config: Config, logger: structlog.stdlib.BoundLogger, stopped: Callable
             profiles=PROFILES if config.metrics.enable_pprof else {},
             read_only=config.own.proxy == "readonly",
             http=http_options(config, ListenerRole.ALL, logger),
+            origins=config.security.cors,
         ),
         limits=limits._replace(receive_message_bytes_max=max(limits.receive_message_bytes_max, RECEIVE_BYTES_MAX)),
         listeners=listeners,

@@ -16,6 +16,7 @@ from actcd.net.tls.handshake import TlsPolicy
 from actcd.override import override
 from actcd.services.gateway.handler import STREAM_PATHS
 from actcd.services.http.access_control import HttpOptions, ListenerRole
+from actcd.services.http.origins import only_for
 
 if TYPE_CHECKING:
     import socket
@@ -112,6 +113,9 @@ def http_options(
         serves=serves,
         gateway=config.member.enable_grpc_gateway,
         origins=frozenset(config.security.cors),
+        own_names=frozenset(
+            (*config.security.host_whitelist, *(url.host for url in config.clustering.advertise_client_urls))
+        ),
         hosts=frozenset(config.security.host_whitelist),
         profiles=PROFILES if config.metrics.enable_pprof or config.logging.log_level == "debug" else {},
         lines=partial(newest_lines, logger) if config.logging.log_level == "debug" else None,
@@ -269,6 +273,7 @@ def make_peer_engine(
     http: HttpHandler,
     take_over: TakeOver | None,
     listeners: Sequence[PeerListener],
+    origins: Sequence[str],
     fatal: FatalHook,
     logger: structlog.stdlib.BoundLogger,
 ) -> Engine:
@@ -278,7 +283,7 @@ def make_peer_engine(
             (
                 NativeListener(
                     Routes(unary={}, streams={}),
-                    http,
+                    only_for(origins, http),
                     Limits(
                         http_body_bytes_max=PEER_BODY_BYTES_MAX,
                         descriptor_max=descriptor_max(PEERS_SPARE_SHARE),

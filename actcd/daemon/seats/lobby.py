@@ -58,7 +58,10 @@ def lobby(
 
         def make_engines(for_peers: HttpHandler, for_probes: HttpHandler) -> list[Engine]:
             pairs = ((for_peers, peers), (for_probes, probes))
-            return [make_peer_engine(http, None, listeners, host.crashed, logger) for http, listeners in pairs]
+            return [
+                make_peer_engine(http, None, listeners, config.security.cors, host.crashed, logger)
+                for http, listeners in pairs
+            ]
 
         ticker = Ticker(host.clock, TICK_S)
         spawner = Spawner(host, ticker, shares_loop=config.own.dispatcher == "loop")

@@ -174,7 +174,11 @@ def spawn_cluster(wiring: Wiring, booted: BootstrappedServer, storage: StorageAc
         has_seat=env.seat is not None,
         make_client=partial(peer_client, config, env.listeners.peer_tls, env.log_of("peer")),
         make_engine=partial(
-            make_peer_engine, listeners=env.listeners.peers, fatal=env.host.crashed, logger=env.log_of("peer")
+            make_peer_engine,
+            listeners=env.listeners.peers,
+            origins=config.security.cors,
+            fatal=env.host.crashed,
+            logger=env.log_of("peer"),
         ),
         apply=storage.apply,
         raft=raft,

@@ -7,11 +7,11 @@ reach the listener, the user must be authenticated, too.  Independent of the con
 
 from __future__ import annotations
 
-import ipaddress
 import os
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.extension import ANONYMOUS, AuthInfo
+from actcd.services.http.origins import is_own_host
 
 if TYPE_CHECKING:
     from collections.abc import Container
@@ -48,21 +48,10 @@ def check_origin(asked: PageRequest, hosts: Container[str]) -> None:
     Raises Denied.
     """
     request = asked.request
-    if not request.secure and not is_known(asked.host, hosts):
+    if not request.secure and not is_own_host(asked.host, hosts):
         raise Denied(421, f"{asked.host} is not a name of this console. If it should be, add it to the option hosts.\n")
     if not (asked.is_local or asked.rules.enabled or request.common_name is not None):
         raise Denied(403, OFF)
-
-
-def is_known(host: str, hosts: Container[str]) -> bool:
-    """Whether *host* certainly means this machine, whatever DNS says: an address, localhost, or one of *hosts*."""
-    if host == "localhost" or host in hosts:
-        return True
-    try:
-        ipaddress.ip_address(host)
-    except ValueError:
-        return False
-    return True
 
 
 class _Session(NamedTuple):

@@ -85,6 +85,11 @@ class ConsoleOptions:
     cert_file: Annotated[str, Input.READ_PATH] = ""
     key_file: Annotated[str, Input.READ_PATH] = ""
 
+    @property
+    def console_hosts(self) -> tuple[str, ...]:
+        """For the listeners, which refuse the requests of pages under unknown names."""
+        return self.hosts
+
 
 class TakeSample(NamedTuple):
     """Sent to itself by a timer: add a point to the history."""

@@ -171,6 +171,8 @@ class RaftTransport:
 
     def take_over(self, head: Head) -> asyncio.Protocol | None:
         """Return the protocol for a connection that requests a stream or uploads a snapshot (see TakeOver)."""
+        if "origin" in head.headers:  # from a web page, which the listener's handler refuses
+            return None
         if head.path.startswith(STREAM_PREFIX) and head.method == "GET":
             found = self._stream_of(head.path, head.headers)
             return None if isinstance(found, Refusal) else found[0].accept(found[1])

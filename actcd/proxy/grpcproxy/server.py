@@ -54,6 +54,7 @@ from actcd.proxy.grpcproxy.streams import ASKED_MAX, OwnStream, Registered, Shar
 from actcd.services.decode import decode
 from actcd.services.gateway.handler import Gateway
 from actcd.services.http.client import route
+from actcd.services.http.origins import only_for
 from actcd.services.interceptors.auth import CallWrapper
 from actcd.services.interceptors.grpc_metrics import GO_CODES
 from actcd.services.interceptors.grpc_metrics import samples as grpc_samples
@@ -181,6 +182,8 @@ class ProxyServerActor(NodeActor[FrontMessage], Registered, Probes):
             host = ProxyHost(self, self._dispatcher.scheduler)
             gateway = Gateway(host, self._routes, options.message_bytes_max) if options.gateway else None
             http = partial(route, options, gateway, http)
+        else:
+            http = only_for(self._settings.origins, http)
         self._engine = self._make_engine(self._routes, http)
 
     @override

@@ -64,5 +64,7 @@ class ProxyOptions:
     """Whether calls that change the cluster are rejected."""
     http: HttpOptions | None = None
     """With these options, it also serves /version and the JSON gateway, as ``proxy: on`` does."""
+    origins: tuple[str, ...] = ()
+    """Origins from which browsers may call a listener without `http`."""
     host_name: str = ""
     """Name of this machine, as other proxies show it."""

@@ -3,6 +3,7 @@
 import http.client
 import json
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -77,8 +78,8 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 
 @pytest.fixture(scope="module")
 def subject(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """The server under test."""
-    with running(Server(actcd(), tmp_path_factory.mktemp("actcd"))) as server:
+    """The server under test, with etcd's default for cors."""
+    with running(Server(actcd(), tmp_path_factory.mktemp("actcd"), {"cors": "*"})) as server:
         yield server
 
 
@@ -89,17 +90,18 @@ def test_same_pages_as_etcd(etcd: Server, subject: Server, method: str, path: st
 
 
 def test_hosts_and_origins_are_checked_as_in_etcd(tmp_path_factory: pytest.TempPathFactory) -> None:
-    """With lists of hosts and origins, the same requests are accepted and rejected as in etcd."""
+    """With lists of hosts and origins, the responses are etcd's, except that another origin is refused."""
     settings = {"host-whitelist": "good,127.0.0.1", "cors": "http://a:80,http://b:81"}
     names = [{"Host": host} for host in ("good", "good:1", "evil", "evil:1", "127.0.0.1:1", "localhost")]
-    origins = [{"Host": "good", "Origin": origin} for origin in ("http://a:80", "http://b:81", "http://a", "")]
+    origins = [{"Host": "good", "Origin": origin} for origin in ("http://a:80", "http://b:81", "", "http://a")]
     answers = []
     for program in (real_etcd(), actcd()):
         # The harness requests /health with the host 127.0.0.1, which must be allowed.
         with running(Server(program, tmp_path_factory.mktemp("access"), settings)) as server:
             each = [ask(server, "OPTIONS", "/health", **headers) for headers in (*names, *origins)]
             answers.append([(answer.status, answer.headers) for answer in each])
-    assert answers[1] == answers[0]
+    assert answers[1][:-1] == answers[0][:-1]
+    assert [each[-1][0] for each in answers] == [200, 403]
 
 
 def test_debug_variables_have_etcds_names(etcd: Server, subject: Server) -> None:
@@ -152,3 +154,15 @@ def test_pages_of_traces_exist_at_log_level_debug(tmp_path: Path) -> None:
         assert b"published" in ask(server, "GET", "/debug/events?fam=actors%2Fpublisher.py").body
         assert b"secret" not in requests.body + events.body
         assert ask(server, "POST", "/debug/requests").status == 405
+
+
+def test_without_cors_no_listener_serves_another_site(tmp_path):
+    names = {"advertise-client-urls": "http://advertised:1", "host-whitelist": "*,listed"}
+    with running(Server(actcd(), tmp_path, names)) as server:
+        for host, status in (("advertised", 200), ("listed", 200), ("rebound", 403)):
+            assert ask(server, "GET", "/version", Host=host, Origin=f"http://{host}").status == status
+        for port, path in ((server.client_port, "/v3/kv/put"), (server.peer_port, "/members/promote/1")):
+            with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60.0)) as connection:
+                connection.request("POST", path, b'{"key": "YQ=="}', {"Origin": "https://site"})
+                answer = connection.getresponse()
+                assert (answer.status, b"setting cors" in answer.read()) == (403, True)

@@ -78,6 +78,12 @@ def is_served(port, context):
     return True
 
 
+def status_for_page(port, context, origin):
+    with closing(HTTPSConnection("127.0.0.1", port, timeout=60, context=context)) as connection:
+        connection.request("GET", "/version", headers={"Origin": origin})
+        return connection.getresponse().status
+
+
 def caller(pki, listener, shows="good", version=None, ciphers="ECDHE"):
     folder = pki / ("peer" if listener == "peer" else "client")
     context = trusting_context(folder / "ca.pem")
@@ -146,6 +152,9 @@ def test_each_barrier_refuses_its_caller_at_each_listener(pki, server, tmp_path,
                 refused.append({"shows": "address"})  # unless skip-client-san-verification is set
             served = [each for each in (*refused, {}) if is_served(port, caller(pki, listener, **each))]
             assert served == [{}], listener
+            if (kind, listener) != ("native", "client"):  # it serves only gRPC here
+                named, other = (status_for_page(port, caller(pki, listener), each) for each in HEADERS["cors"][1:3])
+                assert (named == 403, other) == (kind == "grpc-proxy", 403), listener
         for header, accepted, other, status in HEADERS.values() if kind in FOR_BROWSERS else ():
             assert [status_with(ports[FOR_BROWSERS[kind]], header, each) for each in (other, accepted)] == [status, 101]
 

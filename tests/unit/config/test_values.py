@@ -75,7 +75,7 @@ def test_every_shown_duration_can_be_read(microseconds: int) -> None:
         (kinds.SWITCH, "T", True),
         (kinds.SWITCH, "0", False),
         (kinds.LIST, "b, a,,b", ("a", "b")),
-        (kinds.ALLOWED, "", ("*",)),
+        (kinds.ALLOWED, "", ()),
         (kinds.OPTIONAL_URLS, "", ()),
         (kinds.GATES, "", ()),
     ],

@@ -277,16 +277,41 @@ def test_unknown_hosts_are_rejected() -> None:
 
 
 def test_browsers_may_call_from_the_configured_origins() -> None:
-    """Requests from other origins still run, but the browser hides the response."""
-    anywhere = Site().ask("/version", method="GET", origin="http://a")
+    anywhere = Site(HttpOptions(origins=frozenset("*"))).ask("/version", method="GET", origin="http://a")
     assert anywhere.headers["access-control-allow-origin"] == "*"
     site = Site(HttpOptions(origins=frozenset(("http://a",))))
     assert site.ask("/version", method="GET", origin="http://a").headers["access-control-allow-origin"] == "http://a"
-    other = site.ask("/version", method="GET", origin="http://b")
-    assert (other.status, "access-control-allow-origin" in other.headers) == (200, False)
+    for origin in ("http://b", "http://a:1", "https://a", "http://a.b", "null", "*"):
+        other = site.ask("/version", method="GET", origin=origin)
+        assert (other.status, "access-control-allow-origin" in other.headers) == (403, False)
     preflight = site.ask("/v3/kv/put", method="OPTIONS", origin="http://a")
     assert (preflight.status, preflight.chunks) == (200, [b""])
     assert preflight.headers["access-control-allow-headers"] == "accept, content-type, authorization"
+
+
+@pytest.mark.parametrize(
+    ("request_", "status"),
+    [
+        pytest.param({"host": "any:1"}, 200, id="no browser"),
+        pytest.param({"host": "any:1", "origin": ""}, 200, id="empty origin"),
+        pytest.param({"host": "127.0.0.1:1", "origin": "https://site"}, 403, id="another site"),
+        pytest.param({"host": "127.0.0.1:1", "origin": "http://127.0.0.1:2"}, 403, id="another port"),
+        pytest.param({"host": "127.0.0.1:1", "origin": "null"}, 403, id="local file"),
+        pytest.param({"host": "127.0.0.1:1", "origin": "http://127.0.0.1:1"}, 200, id="own address"),
+        pytest.param({"host": "[::1]:1", "origin": "http://[::1]:1"}, 200, id="own address in IPv6"),
+        pytest.param({"host": "localhost:1", "origin": "http://localhost:1"}, 200, id="localhost"),
+        pytest.param({"host": "own:1", "origin": "http://own:1"}, 200, id="own name"),
+        pytest.param({"host": "own.site:1", "origin": "http://own.site:1"}, 403, id="rebinding"),
+        pytest.param({"host": "site:1", "origin": "https://site:1"}, 403, id="rebinding after TLS"),
+        pytest.param({"host": "any:1", "origin": "https://any:1", "secure": True}, 200, id="any name with TLS"),
+        pytest.param({"host": "own:1", "origin": "https://site", "secure": True}, 403, id="another site with TLS"),
+        pytest.param({"host": "own", "origin": "https://front", "sec_fetch_site": "same-origin"}, 200, id="proxy"),
+        pytest.param({"host": "own", "origin": "https://front", "sec_fetch_site": "same-site"}, 403, id="neighbour"),
+    ],
+)
+def test_without_cors_only_the_listeners_own_pages_may_call(request_, status) -> None:
+    answer = Site(HttpOptions(own_names=frozenset(("own", "*")))).ask("/version", method="GET", **request_)
+    assert (answer.status, "access-control-allow-origin" in answer.headers) == (status, False)
 
 
 def test_listeners_serve_only_their_role() -> None:

@@ -1,0 +1,60 @@
+"""Refuses the requests of web pages, unless `cors` names their origin, or the listener itself has served them.
+
+A browser sends requests for every page that it shows, also to localhost. It adds the header Origin to each request that
+can change something, or whose response another site could read. Requests without that header are served.
+"""
+
+from __future__ import annotations
+
+from ipaddress import ip_address
+from typing import TYPE_CHECKING
+
+from actcd.services.http.access_control import ANY, PLAIN, host_in, is_cross_site
+
+if TYPE_CHECKING:
+    from collections.abc import Container
+
+    from actcd.net.rpc import HttpHandler, HttpRequest, HttpResponder
+
+
+def is_allowed(request: HttpRequest, origins: Container[str]) -> bool:
+    """Whether the request has no origin, or one of *origins*."""
+    origin = request.headers.get("origin")
+    return not origin or ANY in origins or origin in origins
+
+
+def is_from_own_page(request: HttpRequest, own_names: Container[str]) -> bool:
+    """Whether a page of this listener has sent the request.
+
+    Another site can point its name at this address, and its pages then have the listener's origin (DNS rebinding). With
+    TLS, the certificate prevents that.
+    """
+    return not is_cross_site(request) and (request.secure or is_own_host(host_in(request), own_names))
+
+
+def is_own_host(host: str, own_names: Container[str]) -> bool:
+    """Whether *host* certainly means this machine, whatever DNS says: an address, localhost, or one of *own_names*."""
+    if host == "localhost" or host in own_names:
+        return True
+    try:
+        ip_address(host)
+    except ValueError:
+        return False
+    return True
+
+
+def refuse_origin(request: HttpRequest, responder: HttpResponder) -> None:
+    text = (
+        f"The request is from a web page of {request.headers['origin']}, and any site could send such a request.\n"
+        "If you trust that origin, add it to the setting cors. Other clients and proxies can omit the header Origin.\n"
+    )
+    responder.reply(403, PLAIN, text.encode(errors="replace"))
+
+
+def only_for(origins: Container[str], handler: HttpHandler) -> HttpHandler:
+    """Return *handler* with the check of origins, for a listener that has no pages for browsers."""
+
+    def handle(request: HttpRequest, responder: HttpResponder) -> None:
+        (handler if is_allowed(request, origins) else refuse_origin)(request, responder)
+
+    return handle
