@@ -3,7 +3,8 @@
 It proposes this member's name and client URLs until they are applied. The only founder of a cluster also sets the first
 cluster version. MembershipActor sets later ones, for which it requests the versions of all members.
 
-A member whose disk accepts no entries cannot be published. It serves its earlier state.
+A member whose disk accepts no entries cannot be published. It serves its earlier state. The publication
+of a member that joins fails if the cluster has keys of etcd's v2 API.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.messages.serve import Completed, DiskSpaceUpdate, ProposalsDropped
 from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
+from actcd.core.apply.v2_keys import V2KeysExist
 from actcd.core.errors import LeaderChanged, TimeoutDueToConnectionLost
 from actcd.core.version import release_of
 from actcd.override import override
@@ -111,8 +113,8 @@ class PublishActor(NodeActor[BootMessage]):
                     self._disk_full_at_start.set_result(None)
             case Completed():
                 self._proposals.note(message)
-                for request_id, _ in message.outcomes:
-                    self._complete(request_id)
+                for request_id, outcome in message.outcomes:
+                    self._complete(request_id, outcome)
             case SoftState():
                 if message.leader and self._attempt is None:
                     self._publish()
@@ -137,8 +139,10 @@ class PublishActor(NodeActor[BootMessage]):
             self._attempted_s = self._clock.monotonic_s()
             self._attempt = self._proposals.propose(InternalRaftRequest(cluster_member_attr_set=self._attributes))
 
-    def _complete(self, request_id: RequestId) -> None:
-        if request_id == self._attempt and not self._published.done():
+    def _complete(self, request_id: RequestId, outcome: object) -> None:
+        if request_id == self._attempt and isinstance(outcome, V2KeysExist) and not self._published.done():
+            self._published.set_exception(outcome)
+        elif request_id == self._attempt and not self._published.done():
             self._logger.info("published local member to cluster through raft")
             self._published.set_result(None)
         elif request_id == self._version_attempt:

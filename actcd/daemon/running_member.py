@@ -56,7 +56,7 @@ class RunningMember:
         """Serve peers immediately, and clients once this member is published, or its disk is too full for that.
 
         In etcd, these steps are `servePeers` and `serveClients`.  Return False if *given_up* returns true before
-        clients are served.  Raises CorruptionError; the caller must then call stop().
+        clients are served.  Raises CorruptionError or V2KeysExist; the caller must then call stop().
         """
         config, logger = self._config, self._logger
         self._node.peers.tell(StartServing())

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from actcd.actors.corruption.actor import CorruptionError
 from actcd.config.effective import effective_config
+from actcd.core.apply.v2_keys import V2KeysExist
 from actcd.core.types import MemberId
 from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.cluster_search import ClusterSearch
@@ -102,6 +103,7 @@ REFUSALS = (
     ListenError,
     SelfSignedError,
     TlsConfigurationError,
+    V2KeysExist,
     WalError,
     FileLocked,
     StorageError,

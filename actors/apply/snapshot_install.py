@@ -68,7 +68,7 @@ class SnapshotInstall:
         index = metadata.index
         leases_before = set(applier.leases.ids)
         applier.store.frozen = None
-        applier.restart()
+        applier.restart(message.snapshot.data)
         store = applier.store
         assert store.applied_index >= index, (store.applied_index, index)
         self.is_running = False

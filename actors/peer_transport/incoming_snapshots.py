@@ -96,6 +96,7 @@ def _keep(file: SnapshotFile, v2_tree: bytes) -> str:
     """Keep a received file, if the data sent with it is also valid. Return the error, or ""."""
     try:
         v2store.members_in(v2_tree)
+        v2store.keys_in(v2_tree)
         file.keep()
     except MalformedMember as error:
         file.discard()

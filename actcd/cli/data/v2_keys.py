@@ -1,9 +1,10 @@
-"""Finds keys of etcd's v2 API, which etcd up to 3.5 keeps only in raft's snapshot and log. actcd drops them."""
+"""Finds keys of etcd's v2 API in the raft log of a data directory."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from actcd.core.apply.v2_keys import changes_of, update
 from actcd.core.apply.v2_request import v2_request
 from actcd.core.membership.v2store import keys_in
 from actcd.core.raft.messages import EntryType
@@ -15,13 +16,9 @@ if TYPE_CHECKING:
 
 
 def v2_keys(snapshot: Snapshot | None, entries: Iterable[Entry]) -> list[str]:
-    """Return the keys in *snapshot*, and those that *entries* write, sorted. Raises MalformedMember.
-
-    Deletions in *entries* are ignored, because only a v2 store could decide whether they have succeeded.
-    """
-    keys = set(keys_in(snapshot.data if snapshot else b""))
+    """Return the keys that are left after *snapshot* and *entries*, sorted. Raises MalformedMember."""
+    keys = keys_in(snapshot.data if snapshot else b"")
     for entry in entries:
-        request = v2_request(entry.data) if entry.type is EntryType.NORMAL and entry.data else None
-        if request is not None and request.method in {"PUT", "POST"} and f"{request.path}/".startswith("/1/"):
-            keys.add(request.path.removeprefix("/1") or "/")
+        if entry.type is EntryType.NORMAL and entry.data and (request := v2_request(entry.data)) is not None:
+            update(keys, changes_of(request, keys))
     return sorted(keys)

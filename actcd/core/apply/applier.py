@@ -27,6 +27,7 @@ from actcd.core.apply.kv import KvExecutor
 from actcd.core.apply.lease_moves import LeaseMoves
 from actcd.core.apply.membership import MembershipApplier
 from actcd.core.apply.operations import Delete, Txn
+from actcd.core.apply.v2_keys import JoinCheck
 from actcd.core.apply.v2_request import v2_request
 from actcd.core.errors import EtcdError, LeaseExists, NoSpace, without_traceback
 from actcd.core.lease.lease_events import Checkpointed, Granted, Promote, Revoked
@@ -115,13 +116,27 @@ class Applier:
         self.replayed_until = (0, 0)
         """Term and index of the log's last entry at the start. No client of this process waits for it, or for earlier
         entries."""
+        self._join_check: JoinCheck | None = None
         self._load(store)
 
-    def restart(self) -> None:
-        """Reload the state after the store has been replaced."""
+    def check_join(self, v2_tree: bytes) -> None:
+        """Let this member's publication fail while v2 keys exist, unless it has joined already.
+
+        *v2_tree* is that of the snapshot at which the store stands, or empty.
+        """
+        check, own = JoinCheck(self.store), self.headers.member_id
+        if check.keys or not any(each.id == own and each.client_urls for each in self.cluster.members):
+            check.add_tree(v2_tree)
+            self._join_check = check
+
+    def restart(self, v2_tree: bytes = b"") -> None:
+        """Reload the state after the store has been replaced by that of a snapshot with *v2_tree*."""
         counts = self._kv.counts
         self._load(Store.open(self.store.backend))
         self._kv.counts = counts
+        if self._join_check is not None:
+            self._join_check = JoinCheck(self.store)
+            self._join_check.add_tree(v2_tree)
 
     def close(self) -> None:
         """Write the remaining changes, and close the store's backend."""
@@ -164,6 +179,7 @@ class Applier:
             "lease_checkpoint": self._checkpoint,
             "alarm": self._alarm,
             **self._membership.handlers,
+            "cluster_member_attr_set": self._publish,
             **self.auth.handlers,
         }
 
@@ -288,6 +304,8 @@ class Applier:
         kind = ENTRY_FIELDS.get(data[:1], "")  # if an entry does not begin with its request, _kind() finds it
         if not kind and (old := v2_request(data)) is not None:
             self._membership.apply_v2(old)
+            if self._join_check is not None:
+                self._join_check.apply(old)
             return None
         try:
             request = InternalRaftRequest.FromString(data)
@@ -307,6 +325,14 @@ class Applier:
         if outcome:
             self._effects.outcomes.append((request_id, outcome))
         return None
+
+    def _publish(self, request: InternalRaftRequest) -> bytes:
+        """Set a member's attributes. The check of a join changes only the outcome, so all members agree."""
+        response = self._membership.handlers["cluster_member_attr_set"](request)
+        if self._join_check is not None and request.cluster_member_attr_set.member_ID == self.headers.member_id:
+            self._join_check.end(is_alone=len(self.cluster.members) == 1)
+            self._join_check = None
+        return response
 
     def _apply_plain(self, entry: Entry, request: Put | Delete | Txn, request_id: RequestId) -> Steps[None] | None:
         if isinstance(request, Txn):

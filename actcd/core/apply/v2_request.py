@@ -2,7 +2,7 @@
 
 Such an entry is an etcdserverpb.Request instead of an InternalRaftRequest; their first fields distinguish them. Only
 two kinds are relevant: a member's attributes and the cluster version. The others change the v2 store, which actcd does
-not have.
+not have: v2_keys.py only follows its keys.
 """
 
 from __future__ import annotations
@@ -11,10 +11,13 @@ import json
 import re
 from typing import NamedTuple
 
+from actcd.core.membership.v2store import NO_EXPIRY
 from actcd.core.types import MemberId, RequestId
 from actcd.core.wire.varint import read_varint
 
 _ID_TAG, _METHOD_TAG, _PATH_TAG, _VALUE_TAG = 0x08, 0x12, 0x1A, 0x22
+_DIR_TAG, _PREV_VALUE_TAG, _PREV_INDEX_TAG, _PREV_EXIST_TAG = 0x28, 0x32, 0x38, 0x40
+_EXPIRATION_TAG, _RECURSIVE_TAG, _TIME_TAG = 0x48, 0x60, 0x78
 _ATTRIBUTES_PATH = re.compile(r"/0/members/([0-9a-f]{1,16})/attributes")
 _VERSION_PATH = "/0/version"
 
@@ -26,6 +29,13 @@ class V2Request(NamedTuple):
     method: str
     path: str
     value: str
+    is_folder: bool = False
+    is_conditional: bool = False
+    is_recursive: bool = False
+    expiry_ns: int = 0
+    """0 without a TTL."""
+    time_ns: int = 0
+    """For SYNC, which deletes the keys that have expired by then."""
 
 
 class Attributes(NamedTuple):
@@ -51,14 +61,25 @@ def v2_request(data: bytes) -> V2Request | None:
         if data[at] != _METHOD_TAG:
             return None
         texts: dict[int, str] = {}
-        while at < len(data) and data[at] in {_METHOD_TAG, _PATH_TAG, _VALUE_TAG}:
-            length, start = read_varint(data, at + 1)
-            texts[data[at]] = data[start : start + length].decode(errors="replace")
-            at = start + length
+        numbers: dict[int, int] = {}
+        while at < len(data):
+            tag, at = read_varint(data, at)
+            numbers[tag], at = read_varint(data, at)
+            if tag & 7 == 2:  # the wire type of a text: the number is its length
+                texts[tag] = data[at : at + numbers[tag]].decode(errors="replace")
+                at += numbers[tag]
     except IndexError:
         return None
     return V2Request(
-        RequestId(request_id), texts.get(_METHOD_TAG, ""), texts.get(_PATH_TAG, ""), texts.get(_VALUE_TAG, "")
+        RequestId(request_id),
+        texts.get(_METHOD_TAG, ""),
+        texts.get(_PATH_TAG, ""),
+        texts.get(_VALUE_TAG, ""),
+        is_folder=bool(numbers.get(_DIR_TAG)),
+        is_conditional=bool(numbers.get(_PREV_VALUE_TAG) or numbers.get(_PREV_INDEX_TAG)) or _PREV_EXIST_TAG in numbers,
+        is_recursive=bool(numbers.get(_RECURSIVE_TAG)),
+        expiry_ns=min(numbers.get(_EXPIRATION_TAG, 0), NO_EXPIRY),
+        time_ns=min(numbers.get(_TIME_TAG, 0), NO_EXPIRY - 1),
     )
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import re
+from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from actcd.core.membership.member import MalformedMember, Member, json_object, member_from_fields
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
 
     from actcd.core.types import MemberId
 
+NO_EXPIRY = (1 << 63) - 1
+"""The time of expiry of a key without a TTL, in nanoseconds."""
 _NEVER = "0001-01-01T00:00:00Z"
 _EVENTS_KEPT = 1000
 """Number of slots for past events. etcd writes to them by index, so all must exist."""
@@ -87,9 +90,9 @@ def members_in(data: bytes) -> list[Member]:
     return members
 
 
-def keys_in(data: bytes) -> list[str]:
-    """Return the keys that clients of the v2 API have stored in a tree, without folders. Raises MalformedMember."""
-    keys: list[str] = []
+def keys_in(data: bytes) -> dict[str, int]:
+    """Return the keys of clients in a tree, without folders, with their times of expiry. Raises MalformedMember."""
+    keys: dict[str, int] = {}
     folders = [("", _child(json_object(data).get("Root"), "1"))] if data else []
     while folders:
         path, folder = folders.pop()
@@ -97,8 +100,17 @@ def keys_in(data: bytes) -> list[str]:
             if isinstance(node, dict) and node.get("Children") is not None:
                 folders.append((f"{path}/{name}", node))
             else:
-                keys.append(f"{path}/{name}")
+                keys[f"{path}/{name}".encode(errors="replace").decode()] = _expiry_ns(node)
     return keys
+
+
+def _expiry_ns(node: Any) -> int:
+    try:
+        expiry_s = datetime.fromisoformat(node["ExpireTime"]).timestamp()
+    except (TypeError, KeyError, ValueError, OverflowError):
+        return NO_EXPIRY
+    # Rounded down, so that the SYNC which deletes the key in etcd is never earlier.
+    return min(int(expiry_s) * 10**9, NO_EXPIRY) if expiry_s > 0 else NO_EXPIRY
 
 
 def _children(node: object) -> dict[str, object]:

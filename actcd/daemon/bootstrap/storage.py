@@ -231,6 +231,7 @@ def _stand_up(
     )
     if recovered.lost:
         store = _apply_lost(recovered.lost, applier, logger)
+    applier.check_join(recovered.v2_tree if store.applied_index == recovered.snapshot[0] else b"")
     _check_cluster(applier.cluster, RELEASES[config.own.emulated_version])
     if config.seats.members:
         _check_name(applier.cluster, metadata, config, directory)

@@ -29,7 +29,11 @@ def test_members_reads_and_empty_folders_are_no_keys():
 
 def test_keys_of_the_snapshot_and_the_log_count_once():
     snapshot = snapshot_with({"a": {"Children": {"b": {"Children": None}, "c": {"Children": None}}}})
-    assert v2_keys(snapshot, map(entry, ("PUT /1/a/b", "POST /1/queue"))) == ["/a/b", "/a/c", "/queue"]
+    assert v2_keys(snapshot, map(entry, ("PUT /1/a/b", "POST /1/queue"))) == ["/a/b", "/a/c", "/queue/"]
+
+
+def test_a_key_that_the_log_deletes_does_not_count():
+    assert v2_keys(snapshot_with({"a": {}, "b": {}}), [entry("DELETE /1/a")]) == ["/b"]
 
 
 def test_an_invalid_tree_is_refused():
