@@ -55,7 +55,7 @@ def _merged_items(key: str, items: yaml.Node | None) -> Iterator[Fault]:
             reason = f"{one} has {name.value} twice; each {one.split()[1]} begins with a dash"
             yield Fault(key, None, reason, line=name.start_mark.line + 1)
         for section, value in pairs_of(item):
-            for name in repeated_keys(value):
+            for name in (name for inner in _within(value) for name in repeated_keys(inner)):
                 yield Fault(key, None, f"{one} has {section.value}.{name.value} twice", line=name.start_mark.line + 1)
 
 

@@ -65,6 +65,12 @@ class FromProcess(NamedTuple):
     message: object
 
 
+class _NotGiven(tuple[str, ...]):
+    """The default of a list. It differs from an empty one in the file, as a template without values leaves it."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True)
 class ArchiveOptions:
     """Where the archive is, and how often it is written."""
@@ -77,7 +83,7 @@ class ArchiveOptions:
     """Time between copies of the whole store, from which restores start."""
     work_dir: Annotated[str, Input.WRITTEN_PATH] = ""
     """For temporary files of the size of the store; by default, the system's folder."""
-    encrypt_to: tuple[str, ...] = ()
+    encrypt_to: tuple[str, ...] = _NotGiven()
     """Public keys of age, or files with them."""
     prune: bool = False
     """Whether the writer removes old segments each hour, according to the options of `policy`."""
@@ -112,8 +118,8 @@ class ArchiveOptions:
             warn_of_option(f"the option to: {place.warning}")
         if self.every_s <= 0 or self.base_every_s <= 0:
             raise ValueError("every-s and base-every-s must be more than 0")
-        if min(*self.policy, self.restore_bump_revision) < 0:
-            raise ValueError("the keep options and restore-bump-revision must not be negative")
+        if not all(each >= 0 for each in (*self.policy, self.restore_bump_revision)):  # also refuses NaN
+            raise ValueError("the keep options and restore-bump-revision must not be negative or NaN")
         if self.policy != _KEPT and not self.prune:
             raise ValueError("the keep options need prune: true")
         if self.restore_bump_revision and not self.restore_on_start:
@@ -125,6 +131,8 @@ class ArchiveOptions:
                 Recipients(self.encrypt_to)
             except ArchiveError as error:
                 raise ValueError(f"encrypt-to: {error}") from error
+        elif not isinstance(self.encrypt_to, _NotGiven):
+            raise ValueError("encrypt-to has no key, so nothing would be encrypted; give it one, or remove it")
 
 
 @final

@@ -1,4 +1,4 @@
-"""Reads a JSON Schema as people write it, and warns of the parts that would have no effect. Raises ValueError."""
+"""Reads a JSON Schema as people write it, and refuses the parts that would have no effect. Raises ValueError."""
 
 from __future__ import annotations
 
@@ -14,10 +14,11 @@ from urllib.parse import quote
 import yaml
 
 from actcd.config.config_warnings import nearest
-from actcd.config.yaml_slips import misread_parts
-from actcd.extension import read_option_file, warn_of_option
+from actcd.config.go_yaml import repeated_keys
+from actcd.extension import read_option_file
 from actcd.extensions.schema_patterns import for_engine
 from actcd.inputs.files import as_utf8
+from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -27,6 +28,9 @@ def _words(text: str) -> frozenset[str]:
     return frozenset(text.split())
 
 
+FAULTS_MAX: Final = 3
+"""Faults that a refusal names."""
+_TWICE: Final = "is given twice, and only the last one would count; join them"
 _NO_RULES: Final = _words(
     "$schema $id id $anchor $comment $defs $vocabulary definitions title description default examples deprecated"
     " readOnly writeOnly format contentEncoding contentMediaType contentSchema"
@@ -67,26 +71,35 @@ def read_schema(source: dict[str, object] | Path) -> dict[str, Any]:
         raise ValueError(" ".join(str(error).split())) from None
     if not isinstance(schema, dict):
         raise ValueError("it is not an object")  # noqa: TRY004 - the file's content is wrong
-    for reason in _adapt(schema, "$", _NEWEST):
-        warn_of_option(f"{source if isinstance(source, Path) else 'the schema'}: {reason}")
+    if faults := list(_adapt(schema, "$", _NEWEST)):
+        more = f" ({len(faults) - FAULTS_MAX} more)" if len(faults) > FAULTS_MAX else ""
+        raise ValueError(". ".join(faults[:FAULTS_MAX]) + more)
     return schema
 
 
 def _parsed(path: Path) -> object:
-    def noting_repeats(pairs: list[tuple[str, object]]) -> dict[str, object]:
-        for name, count in Counter(name for name, _ in pairs).items():
-            if count > 1:
-                warn_of_option(f"{path}: {name} is given twice, and only the last one counts")
-        return dict(pairs)
-
     content = as_utf8(read_option_file(path))
     if path.suffix.lower() == ".json":
-        return json.loads(content, object_pairs_hook=noting_repeats)
-    with suppress(ValueError):  # YAML accepts most JSON, but no tabs
-        return json.loads(content, object_pairs_hook=noting_repeats)
-    for line, reason in misread_parts(yaml.compose(content, yaml.SafeLoader), "schema"):
-        warn_of_option(f"{path}, line {line}: {reason}")
-    return yaml.safe_load(content)
+        return json.loads(content, object_pairs_hook=_without_repeats)
+    with suppress(json.JSONDecodeError, UnicodeDecodeError):  # YAML accepts most JSON, but no tabs
+        return json.loads(content, object_pairs_hook=_without_repeats)
+    return yaml.load(content, _Loader)  # noqa: S506 - a SafeLoader
+
+
+def _without_repeats(pairs: list[tuple[str, object]]) -> dict[str, object]:
+    for name, count in Counter(name for name, _ in pairs).items():
+        if count > 1:
+            raise ValueError(f"{name} {_TWICE}")
+    return dict(pairs)
+
+
+class _Loader(yaml.SafeLoader):
+    @override
+    def compose_mapping_node(self, anchor: Any) -> yaml.MappingNode:
+        node = super().compose_mapping_node(anchor)
+        for name in repeated_keys(node):
+            raise ValueError(f"line {name.start_mark.line + 1}: {name.value} {_TWICE}")
+        return node
 
 
 def _as_json(part: object, path: str) -> object:
@@ -104,7 +117,7 @@ def _as_json(part: object, path: str) -> object:
 
 
 def _adapt(part: object, path: str, draft: str) -> Iterator[str]:
-    """Change a schema, or a list of them, in place. Yield the warnings."""
+    """Change a schema, or a list of them, in place. Yield the faults."""
     if isinstance(part, list):
         for position, inner in enumerate(part):
             yield from _adapt(inner, f"{path}[{position}]", draft)
@@ -113,8 +126,6 @@ def _adapt(part: object, path: str, draft: str) -> Iterator[str]:
     if isinstance(named := part.get("$schema"), str):
         meant = next((each for each in _RULES if each.partition("//")[2] == named.split("//")[-1].rstrip("#/")), None)
         part["$schema"] = draft = meant or draft
-        if meant is None:
-            yield f"{path}: the draft {named} is not supported, so {draft} is used"
     _respell(part)
     for keyword, value in part.items():
         if reason := _why_ignored(keyword, part, draft):
@@ -131,11 +142,11 @@ def _why_ignored(keyword: str, part: dict[str, Any], draft: str) -> str:
     if keyword in rules:
         if "$ref" in part and keyword != "$ref" and rules <= _RULES_7:
             return " beside $ref in this draft; put both into allOf"
-        return "" if _NEEDS.get(keyword, keyword) in part else f" without {_NEEDS[keyword]}"
+        return "" if _NEEDS.get(keyword, keyword) in part else f" without {_NEEDS[keyword]}; add that"
     if keyword.startswith("x-") or (keyword in _NO_RULES and not (keyword == "id" and is_object)):
         return ""
     if any(keyword in others for others in _RULES.values()):
-        return f" in {draft}"
+        return f" in {draft}; name its draft in $schema"
     if meant := nearest(keyword, (rules | _NO_RULES) - {"id", "$id"}, 0.75):
         return f"; did you mean {meant}?"
     return "; a field belongs below properties" if is_object else "; begin names of your own with x-"

@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 from actcd.actors.extensions.checks import check_blocking
+from actcd.inputs.slips import prefix_doubt
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Mapping
+    from collections.abc import Mapping
 
     from google.protobuf.message import Message
 
@@ -59,7 +60,7 @@ class Declared(NamedTuple):
     undecided: tuple[str, ...] = ()
     """Paths in the class's lists that are not declared public, but are open."""
     mistakes: tuple[tuple[str, str], ...] = ()
-    """Each method whose declaration probably has no effect, with the remedy."""
+    """Each method whose path probably matches no request, with the remedy."""
     hosts: tuple[str, ...] = ()
     """Host names under which browsers open the pages. Only the console's options have them."""
 
@@ -138,6 +139,10 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
         for method in ((member.__func__, member) if isinstance(member, staticmethod | classmethod) else (member,))
         if (callable(method) or isinstance(method, classmethod)) and MARKS in getattr(method, "__dict__", ())
     }
+    for name in _hidden(make):
+        raise DeclarationError(
+            f"another decorator hides the guard or route {name}; use functools.wraps in that decorator"
+        )
     routes: dict[tuple[str, str], Route] = {}
     guards: list[tuple[bytes, str]] = []
     for name in (*HOOKS, *marked):
@@ -149,7 +154,7 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
         if name in {*HOOKS, "node"}:
             raise DeclarationError(f"a route or guard needs another name than {name}")
         if not isinstance(mark, Route):
-            guards += [(prefix, name) for prefix in _prefixes(mark(options))]
+            guards += [(prefix, name) for prefix in _prefixes(name, mark(options))]
         elif mark.path in listed or (mark.path, mark.verb) in routes:
             raise DeclarationError(f"{mark.path} is declared twice")
         else:
@@ -158,18 +163,30 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
     if guards and make.leader_only:
         raise DeclarationError("a guard cannot be leader_only, because each member checks the writes that it receives")
     undecided = tuple(path for path in listed if path not in _paths(make, "public_routes"))
-    mistakes = tuple(_mistakes(make, marked, routes.values()))
+    mistakes = tuple(_mistakes(routes.values()))
     hosts = getattr(options, "console_hosts", ())
     return Declared(
         tuple(dict.fromkeys(pages)), tuple(methods), tuple(streams), routes, tuple(guards), undecided, mistakes, hosts
     )
 
 
-def _mistakes(make: type, marked: Container[str], routes: Iterable[Route]) -> Iterator[tuple[str, str]]:
-    for base in make.__mro__:
-        for name in vars(base):
-            if name not in marked and (base.__module__, f"{base.__qualname__}.{name}") in _decorated:
-                yield name, "another decorator hides this guard or route; use functools.wraps in that decorator"
+def _hidden(make: type) -> list[str]:
+    """Return the methods that have lost a declaration to a decorator, unless a subclass declares them again."""
+    lost: dict[str, bool] = {}
+    for base in reversed(make.__mro__):
+        for name, member in vars(base).items():
+            own_name = f"{base.__qualname__}.{name}"
+            method = member.__func__ if isinstance(member, staticmethod | classmethod) else member
+            # A bare function is never hidden, although an earlier class of the same name may have decorated one.
+            is_bare = inspect.isfunction(method) and method.__code__.co_qualname == own_name
+            if any(MARKS in getattr(each, "__dict__", ()) for each in (member, method)):
+                lost[name] = False
+            elif (base.__module__, own_name) in _decorated and not is_bare:
+                lost[name] = True
+    return [name for name, is_lost in lost.items() if is_lost]
+
+
+def _mistakes(routes: Iterable[Route]) -> Iterator[tuple[str, str]]:
     for route in routes:
         if route.verb in HTTP_METHODS and (found := re.search(r"(?<=/)(:|[^/]*[{<*])", route.path)):
             start = route.path[: found.start()]
@@ -183,8 +200,12 @@ def _paths(make: type, name: str) -> list[str]:
     return list(values)
 
 
-def _prefixes(given: Any) -> list[bytes]:
+def _prefixes(name: str, given: Any) -> list[bytes]:
+    """Return the prefixes of the guard *name*. Those in bytes are taken as they are."""
     prefixes = [given] if isinstance(given, str | bytes) or not isinstance(given, Iterable) else list(given)
     if not all(isinstance(each, str | bytes) for each in prefixes):
         raise DeclarationError(f"the prefixes of a guard must be texts, not {given!r}")
+    for each in prefixes:
+        if isinstance(each, str) and (fault := prefix_doubt(each)):
+            raise DeclarationError(f"the guard {name} would miss its keys: {fault}")
     return [each.encode("utf-8", "surrogateescape") if isinstance(each, str) else bytes(each) for each in prefixes]

@@ -2,12 +2,12 @@
 
 import json
 import re
+from contextlib import nullcontext
 from datetime import date
 from types import SimpleNamespace
 
 import pytest
 
-from actcd.actors.extensions.option_files import recording
 from actcd.actors.extensions.options import OptionsError, read_options
 from actcd.extension import Refused, Write
 from actcd.extensions.schema_checks import validator_of, verdicts
@@ -95,26 +95,27 @@ def test_a_reference_to_an_existing_file_is_not_followed(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("text", "warning"),
+    ("text", "fault"),
     [
         ("required: [a]\nrequired: [b]", "line 2: required is given twice"),
         ('{"required": ["a"], "required": ["b"]}', "required is given twice"),
         ("items: {anyOf: [{require: [a]}]}", "$.items.anyOf[0]: require has no effect; did you mean required?"),
         ("id: {type: integer}", "belongs below properties"),
-        ("enum: [de, no]", "reads no as a boolean"),
+        ("items: {not: {}, not: {}}", "line 1: not is given twice"),
+        ("{a: 1, b: 1, c: 1, d: 1}", "c has no effect; begin names of your own with x- (1 more)"),
+        ("x-a: &a {type: string}\nitems: {<<: *a, type: integer}", None),
         ("then: {type: string}", "without if"),
-        ("$schema: draft7", "is not supported"),
+        ("$schema: http://json-schema.org/schema#", None),
         ("$schema: https://json-schema.org/draft-07/schema\nprefixItems: []", "no effect in http://"),
         ("$schema: http://json-schema.org/draft-07/schema#\nitems: {$ref: '#', maxItems: 1}", "beside $ref"),
         ("x-owner: me\nproperties: {require: {default: {a: 1}, enum: [true, 'on']}}\nuniqueItems: yes", None),
     ],
 )
-def test_a_part_without_its_effect_gets_a_warning(tmp_path, text, warning):
-    path = tmp_path / ("schema.json" if text.startswith("{") else "schema.yaml")
+def test_a_part_without_its_effect_is_refused(tmp_path, text, fault):
+    path = tmp_path / ("schema.json" if text.startswith('{"') else "schema.yaml")
     path.write_text(text)
-    with recording() as recorded:
-        check(Write("k", b"1"), schema=str(path))
-    assert [warning in each for each in recorded.warnings] == [True] * bool(warning)
+    with pytest.raises(OptionsError, match=re.escape(fault)) if fault else nullcontext():
+        assert check(Write("k", b"1"), schema=str(path)) == "accepted"
 
 
 @pytest.mark.filterwarnings("ignore::FutureWarning")

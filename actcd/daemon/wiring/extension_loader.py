@@ -17,11 +17,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from actcd.config.extensions import GuardPolicy
 from actcd.config.slips import doubtful_value
 from actcd.inputs.files import DATA_BYTES_MAX, read_bytes
-from actcd.inputs.slips import prefix_doubt
 from actcd.services.extension_routes import method_fault, page_fault
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterator, Mapping, Sequence
+    from collections.abc import Container, Mapping, Sequence
     from types import ModuleType
 
     from actcd.actors.extensions.actor import ExtensionActor
@@ -157,16 +156,9 @@ def _found(entry: ExtensionEntry, make: type, taken_names: Container[str]) -> Ex
         raise ExtensionLoadError(f"the key guard has no effect, because {class_name} guards nothing")
     names = chain([make.__name__], (f"{make.__name__}-{number}" for number in count(2)))
     name = next(name for name in names if name not in taken_names)
-    reasons = (*recorded.warnings, *_guard_doubts(declared, recorded.warnings))
+    reasons = recorded.warnings
     notes = tuple(doubtful_value(key="extensions", actor=entry.actor, reason=reason) for reason in reasons)
     return Extension(name, entry.actor, make, create, options, declared, entry, recorded.files, notes)
-
-
-def _guard_doubts(declared: Declared, known: Sequence[str]) -> Iterator[str]:
-    """Yield the doubts about guarded prefixes, except for those that an option has caused already."""
-    for prefix, name in declared.guards:
-        if (doubt := prefix_doubt(prefix.decode(errors="replace"))) and not any(doubt in each for each in known):
-            yield f"the guard {name}: {doubt}"
 
 
 def _reserve_paths(extension: Extension, taken: dict[str, str]) -> None:

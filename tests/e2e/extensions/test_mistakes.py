@@ -1,14 +1,18 @@
-"""Likely mistakes of an extension cause one warning each, and the extension runs as it is written."""
+"""Likely mistakes of an extension cause one warning each. Those that would cost a protection are refused."""
 
 import re
+import subprocess
 from functools import wraps
 
 import pytest
 
+from actcd import Client
 from actcd.actors.extensions.declarations import read_declarations
-from actcd.extension import ExtensionActor, Refused, Response, guard, page
+from actcd.client.errors import EtcdError
+from actcd.extension import ExtensionActor, Response, page
 from actcd.testing import Node
 from tests.e2e.extensions.helpers import ask, entry, logged
+from tests.e2e.harness import ACTCD, Server, actcd, running, wait_for
 
 pytestmark = pytest.mark.e2e
 
@@ -21,23 +25,7 @@ def wrapping(method):
     return wraps(method)(hiding(method))
 
 
-class Base(ExtensionActor):
-    @hiding
-    @guard("/flags/")
-    def hidden_guard(self, _write):
-        raise Refused("no")
-
-
-class Mistaken(Base):
-    @guard("/flags/*")
-    def pattern(self, _write):
-        raise Refused("no")
-
-    @hiding
-    @page("/hidden")
-    def hidden_page(self, _request):
-        return "hidden"
-
+class Mistaken(ExtensionActor):
     @page("/items/{name}")
     @page("/items/<int:number>/parts")
     @page("/items/:name")
@@ -63,11 +51,28 @@ class Mistaken(Base):
 
 def test_each_mistake_is_logged_once():
     with Node(extensions=[entry(Mistaken)]) as node:
-        assert node.client.put("/flags/a", "on")
         assert [ask(node, path)[0] for path in ("/pair", "/pair", "/right", "/data")] == [200, 200, 404, 200]
         handlers = re.findall(r"handler=(\w+)", "\n".join(logged(node, "extension-mistake")))
-        (doubt,) = logged(node, "config-doubtful-value")
-    assert "the guard pattern: a prefix has no wildcards" in doubt
-    assert sorted(handlers) == ["hidden_guard", "hidden_page", "item", "pair"]
+    assert sorted(handlers) == ["item", "pair"]
     advice = [text for name, text in read_declarations(Mistaken, None).mistakes if name == "item"]
     assert advice == ["a page's path has no placeholders; use '/items/', and read request.path"] * 4
+
+
+@pytest.mark.parametrize(("prefix", "keyword"), [("/services/*", "required"), ("/services/", "require")])
+def test_a_schema_that_would_check_nothing_is_refused_and_the_running_one_stays(tmp_path, prefix, keyword):
+    def settings(prefix, keyword):
+        options = {"prefix": prefix, "schema": {keyword: ["port"]}}
+        return {"extensions": [{"actor": "actcd.extensions.schemas:SchemaActor", "options": options}]}
+
+    cause = "no wildcards" if "*" in prefix else "did you mean required?"
+    with running(Server(actcd(), tmp_path, settings("/services/", "required"))) as server:
+        server.settings = settings(prefix, keyword)
+        server.arguments()
+        wait_for(lambda: cause in server.log_path.read_text(), 60.0, "the member refuses the file")
+        with Client(server.endpoint, timeout=60.0) as client, pytest.raises(EtcdError, match="SchemaActor refuses"):
+            client.put("/services/a", "{}")
+        checked = subprocess.run([*ACTCD, "check-config", server.file], capture_output=True, text=True, check=False)
+        assert (checked.returncode, cause in checked.stdout + checked.stderr) == (1, True)
+        server.stop()
+        assert server.launch().wait(60.0) == 1
+        assert cause in server.log_tail().splitlines()[-1]

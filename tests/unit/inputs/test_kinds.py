@@ -90,6 +90,9 @@ def test_paths_and_prefixes(tmp_path, kinds, text, place, doubt):
     meant = {HOME: tmp_path / "home" / text[2:], HERE: tmp_path / "work" / text, AS_TYPED: Path(text)}.get(place)
     for entry in (each for each in entries(*kinds) if not reads_at_once(each)):
         found = entry.give(text)
+        if doubt and entry.place == "SchemaActor":
+            assert doubt in found.refusal
+            continue
         assert not found.refusal, entry
         assert Path(found.value).absolute() == meant if place else found.value == text, entry
         assert doubt in found.doubts if doubt else not found.doubts, entry

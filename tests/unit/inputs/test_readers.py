@@ -28,7 +28,6 @@ from actcd.daemon.embed import Node
 from actcd.daemon.wiring.extension_loader import find_extensions
 from actcd.extension import ExtensionActor, guard
 from actcd.extensions.backup import BackupActor
-from actcd.extensions.schemas import SchemaActor
 from actcd.inputs import files, paths
 from actcd.inputs.passwords import PASSWORD_BYTES_MAX, BadPassword, read_password
 from actcd.inputs.slips import LONG_DASHES
@@ -256,28 +255,6 @@ def test_a_proxy_starts_with_warnings_for_its_slips(capsys):
     assert slips == ["--debug", "--namespace", "--trusted-ca-file"]
 
 
-@pytest.mark.parametrize(
-    ("schema", "doubt"),
-    [
-        ("enum: [12:30]", "base 60"),
-        ("maximum: 1:30.5", "base 60"),
-        ("enum: [0700]", "other digits"),
-        ("const: {mode: 0x1F}", "other digits"),
-        ("enum: [1_000]", "other digits"),
-        ("enum: ['12:30', '0700', 0, 0.5, -0.5, 10, 08:00am]", ""),
-        ("maximum: 0777", "other digits"),
-        ("maximum: 1_000", ""),
-        ('{\n\t"enum": [1]\n}', ""),
-    ],
-)
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
-def test_a_scalar_that_yaml_changes_is_doubtful(schema, doubt, encoding):
-    Path("s.yaml").write_text(schema, encoding)
-    entry = ExtensionEntry(f"{SchemaActor.__module__}:SchemaActor", {"prefix": "/a/", "schema": "s.yaml"})
-    found = doubts(find_extensions([entry])[0].notes)
-    assert [doubt in each for each in found] == [True] * bool(doubt)
-
-
 class Foreign(ExtensionActor):
     @dataclass(frozen=True)
     class Options:
@@ -295,7 +272,6 @@ def test_the_prefixes_and_paths_of_any_extension_are_read_alike(tmp_path):
         return find_extensions([ExtensionEntry(f"{__name__}:Foreign", options, working_dir="/work")])[0]
 
     assert "the option prefixes: a prefix has no wildcards" in doubts(load(prefixes=["/a/", "/b/*"]).notes)[0]
-    assert "the guard check: its curly quotes" in doubts(load(below="\u201c/a/\u201d").notes)[0]
     assert (load(file="~/a").options.file, load(file="a").options.file) == (tmp_path / "home/a", Path("a"))
 
 
