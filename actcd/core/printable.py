@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from actcd.core.secret import shown_beginning, shown_part
+
 LOGGED_KEY_BYTES_MAX: Final = 256
 
 
@@ -19,16 +21,17 @@ def printable_key(key: bytes) -> str:
 
 def logged_key(key: bytes) -> str:
     """Return the beginning of a key as printable text. A key may have megabytes."""
-    text = printable_key(key[:LOGGED_KEY_BYTES_MAX])
+    text = printable_key(shown_beginning(key, LOGGED_KEY_BYTES_MAX))
     return text if len(key) <= LOGGED_KEY_BYTES_MAX else f"{text}..."
 
 
 def shortened(text: str, length_max: int) -> str:
-    """Return *text* without its middle if it is too long. Messages name their subject first, and their reason last."""
+    """Return *text* without its middle and its secrets if it is too long. A message's reason is at its end."""
     if len(text) <= length_max:
         return text
     half = length_max // 2
-    return f"{text[:half]}...({len(text) - 2 * half} more characters)...{text[-half:]}"
+    first, last = shown_part(text, 0, half), shown_part(text, len(text) - half, len(text))
+    return f"{first}...({len(text) - 2 * half} more characters)...{last}"
 
 
 def _escape(character: str) -> str:

@@ -15,6 +15,10 @@ _RECOGNIZABLE: Final = (
     r"|whsec_[\w+/=]{16,}"  # the secret of a webhook
     r"|(?<=priv-key=)[\w+/-]+=+"  # a key in base64 within auth-token
 )
+_SEARCHED_BEFORE: Final = 16_000
+"""Characters before a cut in which a secret may begin. A key with its certificates is shorter."""
+_SEARCHED_AFTER: Final = 512
+"""Characters after a cut that may be needed to recognize a secret, such as the @ after a password."""
 _HIDDEN_FLAGS: Final = r"--?discovery(-password|-user|-token)?"
 
 
@@ -47,6 +51,26 @@ class Secret:
 def without_secrets(text: str) -> str:
     """Return *text* without private keys of age and in PEM, and without credentials in URLs."""
     return re.sub(_RECOGNIZABLE, REDACTED, text)
+
+
+def shown_part(text: str, start: int, end: int) -> str:
+    """Return `text[start:end]` without secrets, also those that a cut would make unrecognizable.
+
+    Only the surroundings are searched, because a client can choose texts of megabytes.
+    """
+    pieces = []
+    for found in re.compile(_RECOGNIZABLE).finditer(text, max(start - _SEARCHED_BEFORE, 0), end + _SEARCHED_AFTER):
+        if found.end() > start and found.start() < end:
+            pieces += [text[start : found.start()], REDACTED]
+            start = found.end()
+    return "".join([*pieces, text[start:end]])
+
+
+def shown_beginning(data: bytes, bytes_max: int) -> bytes:
+    """Return *data* for the log. If it has more than *bytes_max*, return that beginning without secrets."""
+    if len(data) <= bytes_max:
+        return data
+    return shown_part(data[: bytes_max + _SEARCHED_AFTER].decode("latin-1"), 0, bytes_max).encode("latin-1")
 
 
 def shown_arguments(arguments: list[str]) -> list[str]:

@@ -16,6 +16,7 @@ from functools import lru_cache
 from multiprocessing.connection import Connection, Pipe
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.core.secret import shown_part
 from actcd.extensions.documents import read_json, read_yaml
 
 try:
@@ -180,8 +181,10 @@ def _described(error: ValidationError) -> str:
     if len(inner) == 1 and all(branches):
         return _described(inner[0])
     path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in error.instance_path)
-    cut = "..." if len(error.message) > REASON_CHARACTERS_MAX else ""  # it begins with the wrong value
-    return f"${path}: {cut}{error.message[-REASON_CHARACTERS_MAX:]}"
+    reason = error.message
+    if len(reason) > REASON_CHARACTERS_MAX:  # it begins with the wrong value
+        reason = f"...{shown_part(reason, len(reason) - REASON_CHARACTERS_MAX, len(reason))}"
+    return f"${path}: {reason}"
 
 
 def _limit_s(text: str) -> float:

@@ -11,6 +11,7 @@ from actcd.actors.messages.extension import Caller
 from actcd.actors.messages.extension_supervisor import PageResponse
 from actcd.core.auth.rules import AuthInfo
 from actcd.core.metrics import Distribution, Sample
+from actcd.core.secret import shown_beginning
 from actcd.net.rpc import Code, Status
 from actcd.services.http.metric_families import FAMILIES, Family, OwnSample
 
@@ -68,7 +69,8 @@ def ticket_of(request: Any, kind: type) -> int:
 
 def checked_status(status: Status) -> Status:
     code, message = checked(status, Status)
-    return Status(Code(code), text_of(message).encode()[:STATUS_BYTES_MAX].decode(errors="ignore"))
+    shown = shown_beginning(text_of(message).encode(), STATUS_BYTES_MAX)
+    return Status(Code(code), shown[:STATUS_BYTES_MAX].decode(errors="ignore"))
 
 
 def checked_caller(caller: Caller | None) -> Caller | None:

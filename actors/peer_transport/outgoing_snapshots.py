@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from actcd.actors.messages.raft import SnapshotStatus
 from actcd.actors.messages.state_questions import RaftSnapshot
 from actcd.core.errors import without_traceback
+from actcd.core.secret import shown_beginning
 from actcd.core.snapshot_metrics import SnapshotMetrics
 from actcd.net.rafthttp.client import PeerUnreachable
 from actcd.net.rafthttp.messages import EntryEncoder, encode_message
@@ -134,7 +135,9 @@ class OutgoingSnapshots:
         if answer.status != HTTPStatus.NO_CONTENT:
             before_s = self._retry_s.get(message.to, SNAPSHOT_RETRY_S / 2)
             self._retry_s[message.to] = min(2 * before_s, REJECTED_RETRY_S_MAX)
-            raise PeerUnreachable(f"{answer.status} {answer.body[:200].decode(errors='replace').strip()}")
+            raise PeerUnreachable(
+                f"{answer.status} {shown_beginning(answer.body, 200).decode(errors='replace').strip()}"
+            )
         return snapshot.metadata.index, export.size_bytes
 
     async def _export_store(self) -> tuple[Snapshot, Export]:

@@ -25,6 +25,7 @@ from actcd.core.errors import (
 )
 from actcd.core.membership.member import MalformedMember, member_from_fields
 from actcd.core.mvcc.upkeep.hashing import HashKv
+from actcd.core.secret import shown_beginning
 from actcd.core.wire import tags
 from actcd.core.wire.varint import field
 from actcd.proto.lease_pb2 import LeaseInternalRequest, LeaseInternalResponse
@@ -128,7 +129,7 @@ def encode_hash_request(revision: int) -> bytes:
 
 def decode_hash_response(status: int, body: bytes, revision: int, *, is_latest: bool = False) -> Answer:
     """Decode a member's hash at *revision*.  etcd 3.5 omits that, which is an error if it *is_latest*."""
-    text = body[:200].decode(errors="replace").strip()
+    text = shown_beginning(body, 200).decode(errors="replace").strip()
     if status == HTTPStatus.BAD_REQUEST and Compacted.text.removeprefix("etcdserver: ") in text:
         return PeerHashError("the revision is compacted there", for_good=True)
     if status == HTTPStatus.BAD_REQUEST and FutureRevision.text.removeprefix("etcdserver: ") in text:

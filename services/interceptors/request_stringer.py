@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError, Message
 
+from actcd.core.secret import shown_beginning, shown_part
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 
 if TYPE_CHECKING:
@@ -56,6 +57,6 @@ def _words(request: Message) -> Iterator[str]:
             elif name in _SIZE_ONLY and isinstance(each, bytes):
                 yield f"{name}_size:{len(each)}"
             elif isinstance(each, bytes):
-                yield f"{name}:{json.dumps(each[:KEY_BYTES_MAX].decode(errors='backslashreplace'))}"
+                yield f"{name}:{json.dumps(shown_beginning(each, KEY_BYTES_MAX).decode(errors='backslashreplace'))}"
             else:
-                yield f"{name}:{json.dumps(each)[: 4 * KEY_BYTES_MAX]}"
+                yield f"{name}:{shown_part(json.dumps(each), 0, 4 * KEY_BYTES_MAX)}"

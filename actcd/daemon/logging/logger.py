@@ -57,8 +57,7 @@ FIELD_LENGTH_MAX = 4000
 ITEMS_MAX = 64
 """Longer lists lose their end."""
 
-_SEARCHED_LENGTH_MAX = 4 * FIELD_LENGTH_MAX
-"""Limits the time of the search for secrets. A key with its certificates is shorter."""
+_STACK_LENGTH_MAX = 4 * FIELD_LENGTH_MAX
 _SECRET_NAMES = ("password", "token", "value", "passwords", "tokens", "values", "authorization", "cookie")
 _NUMBER_OF_LEVEL = {
     "debug": logging.DEBUG,
@@ -378,14 +377,12 @@ def _as_text(value: object) -> str:
     return value.decode("utf-8", "backslashreplace") if isinstance(value, bytes) else str(value)
 
 
-def _text(text: str) -> str:
-    if len(text) > _SEARCHED_LENGTH_MAX:
-        return without_secrets(shortened(text, FIELD_LENGTH_MAX))
-    return shortened(without_secrets(text), FIELD_LENGTH_MAX)
+def _text(text: str, length_max: int = FIELD_LENGTH_MAX) -> str:
+    return without_secrets(text) if len(text) <= length_max else shortened(text, length_max)
 
 
 def _stack(text: str) -> str:
-    return without_secrets(shortened(text, _SEARCHED_LENGTH_MAX))
+    return _text(text, _STACK_LENGTH_MAX)
 
 
 def _describe(error: BaseException) -> str:

@@ -17,6 +17,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.raft.messages import Message, MessageType
+from actcd.core.secret import shown_beginning
 from actcd.net.rafthttp.client import TIMEOUT_S_MIN, PeerUnreachable, request_head
 from actcd.net.rafthttp.headers import CLUSTER_ID_MISMATCH, SENDER_NOT_FOUND
 from actcd.net.rafthttp.messages import encode_message
@@ -192,7 +193,7 @@ class Peer:
         elif answer.status == HTTPStatus.FORBIDDEN and b"removed" in answer.body:
             self._links.report_removal(self.member)
         else:
-            text = answer.body[:200].decode(errors="replace").strip()
+            text = shown_beginning(answer.body, 200).decode(errors="replace").strip()
             self._log_rejection("post", answer.status, text, answer.headers)
             self._failed()
 

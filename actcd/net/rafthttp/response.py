@@ -11,6 +11,7 @@ import re
 from functools import lru_cache
 from typing import Final
 
+from actcd.core.secret import shown_beginning, shown_part
 from actcd.net.http1.chunks import BodyFault
 from actcd.net.rafthttp.body import BodyReader
 
@@ -65,7 +66,7 @@ class ResponseReader:
         end = _HEAD_END.search(data, 0, HEAD_BYTES_MAX)
         if end is None:
             if len(data) >= HEAD_BYTES_MAX or not b"HTTP/".startswith(data[:5]):
-                raise BodyFault(f"invalid response: no head in {data[:40]!r}")
+                raise BodyFault(f"invalid response: no head in {shown_beginning(data, 40)!r}")
             self._head = data
             return b""
         status, headers = _parse_head(data[: end.end()])
@@ -86,7 +87,7 @@ def _parse_head(head: bytes) -> tuple[int, dict[str, str]]:
     try:
         parsed = parser.next_event()
     except h11.RemoteProtocolError as error:
-        raise BodyFault(f"invalid response: {str(error)[:120]}") from error
+        raise BodyFault(f"invalid response: {shown_part(str(error), 0, 120)}") from error
     if not isinstance(parsed, h11.Response):
         return 0, {}
     return parsed.status_code, {name.decode(): value.decode("latin-1") for name, value in parsed.headers}

@@ -12,6 +12,7 @@ from collections import deque
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.secret import shown_beginning
 from actcd.net.http1.chunks import BodyFault, chunk
 from actcd.net.rafthttp.causes import cause_of
 from actcd.net.rafthttp.response import ResponseReader
@@ -68,7 +69,7 @@ class IncomingStream(asyncio.BufferedProtocol):
     @property
     def refusal(self) -> str:
         """Text of a response that rejects the stream."""
-        return self._refusal.decode(errors="replace").strip()
+        return shown_beginning(self._refusal, REFUSAL_BYTES_MAX // 2).decode(errors="replace").strip()
 
     def close(self, fault: str) -> None:
         """Close the connection immediately, for the reason *fault*."""

@@ -181,6 +181,18 @@ def test_a_password_in_a_url_is_redacted_wherever_it_stands(call, log_format):
     assert b"hunter2" not in stream.getvalue()
 
 
+@pytest.mark.parametrize(("name", "half"), [("field", 2000), ("stacktrace", 8000)])
+@pytest.mark.parametrize("secret", ["https://app:{}@db", "BEGIN PRIVATE KEY\n{}\nEND PRIVATE KEY", "?sig={}"])
+def test_no_cut_shows_a_part_of_a_secret(name, half, secret):
+    secret = secret.format("Z" * 30)
+    stream = io.BytesIO()
+    for shift in range(len(secret) + 1):
+        for middle in (100, 100_000):
+            text = " " * (half - shift) + secret + " " * middle + secret + " " * (half - shift)
+            logger_on(stream).info("x", **{name: text})
+    assert {("more characters" in line[name], "Z" in line[name]) for line in lines_of(stream)} == {(True, False)}
+
+
 def test_keys_that_differ_only_in_their_secrets_keep_their_values():
     stream = io.BytesIO()
     logger_on(stream).info("x", counts={f"https://app:{number}@db.example": number for number in range(3)})
