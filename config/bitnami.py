@@ -76,16 +76,23 @@ def etcd_variables(environ: Mapping[str, str], config_file: str) -> dict[str, st
     return found
 
 
-def faults_without_password(environ: Mapping[str, str]) -> Iterator[Fault]:
-    """Yield a fault for each variable that asks for a password, given that the member has none."""
+def faults_without_password(environ: Mapping[str, str], *, has_default_address: bool) -> Iterator[Fault]:
+    """Yield the faults of a member without a password: the variables that ask for one, or else the image's address."""
     for name, text in environ.items():
         if text.strip() and (meant := name.strip("\ufeff \t\"'")) in {PASSWORD, _PASSWORD_FILE}:
             rule = f"{meant} is written as {name!a}, so anybody could write: remove the characters around the name"
             yield Fault(meant, None, rule)
             return
-    if not is_yes(environ.get(_ALLOW_NONE, "")):
-        for name in environ:
-            is_for_etcd = name.upper().startswith("ETCD")  # services often share one file of variables
-            if name == _ALLOW_NONE or (is_for_etcd and nearest(name.upper(), [PASSWORD, _PASSWORD_FILE], 0.85)):
-                advice = f"put one into {PASSWORD}, or set {_ALLOW_NONE}=yes"
-                yield Fault(name, None, f"{name} is set, but root has no password, so anybody could write: {advice}")
+    if is_yes(environ.get(_ALLOW_NONE, "")):
+        return
+    asking = [name for name in environ if name == _ALLOW_NONE or _resembles_password(name)]
+    advice = f"root has no password, so anybody could write: put one into {PASSWORD}, or set {_ALLOW_NONE}=yes"
+    for name in asking:
+        yield Fault(name, None, f"{name} is set, but {advice}")
+    if has_default_address and not asking:
+        yield Fault(PASSWORD, None, f"the image listens on all addresses, but {advice}")
+
+
+def _resembles_password(name: str) -> bool:
+    is_for_etcd = name.upper().startswith("ETCD")  # services often share one file of variables
+    return is_for_etcd and bool(nearest(name.upper(), [PASSWORD, _PASSWORD_FILE], 0.85))

@@ -105,8 +105,11 @@ def load(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> 
     if machine.container is None:
         return _load(path, flags, environ, machine)
     environ = bitnami.with_files_read(environ, machine.read_text)
-    loaded = _load(path, flags, bitnami.etcd_variables(environ, path), machine)
-    if not loaded.config.own.initial_root_password_file and (faults := tuple(bitnami.faults_without_password(environ))):
+    variables = bitnami.etcd_variables(environ, path)
+    loaded = _load(path, flags, variables, machine)
+    address = path or flags.by_name.get("listen-client-urls") or variables.get("ETCD_LISTEN_CLIENT_URLS")
+    faults = tuple(bitnami.faults_without_password(environ, has_default_address=not address))
+    if faults and not loaded.config.own.initial_root_password_file:
         raise ConfigError(faults)
     return loaded
 

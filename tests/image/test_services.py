@@ -35,6 +35,9 @@ def engine(request, tmp_path):
         yield made
 
 
+OPEN = "ALLOW_NONE_AUTHENTICATION=yes"
+
+
 def one(**service):
     return {"services": {"etcd": service}}
 
@@ -133,7 +136,7 @@ def test_the_image_is_compiled(engine):
 
 
 def test_the_tools_save_and_restore_a_snapshot(engine):
-    serve(engine, one(tmpfs=["/tmp"]))
+    serve(engine, one(tmpfs=["/tmp"], environment=[OPEN]))
     for command in (
         "etcdctl put key saved",
         "etcdctl --endpoints localhost:2379 snapshot save /tmp/saved",
@@ -142,7 +145,7 @@ def test_the_tools_save_and_restore_a_snapshot(engine):
     ):
         done = engine.execute("etcd", *command.split())
         assert done.returncode == 0, done.stderr
-    serve(engine, one(environment={"ETCD_DATA_DIR": "/var/lib/actcd/restored"}))
+    serve(engine, one(environment=[OPEN, "ETCD_DATA_DIR=/var/lib/actcd/restored"]))
     assert engine.execute("etcd", "/usr/local/bin/etcdctl", "get", "key").stdout == "key\nsaved\n"
 
 
@@ -163,7 +166,15 @@ def test_the_check_follows_a_file_with_another_port_and_client_certificates(engi
     "variable", ["ALLOW_NONE_AUTHENTICATION=no", "ETCD_START_FROM_SNAPSHOT=yes", "ETCD_DATA_DIR=/etcd-data"]
 )
 def test_a_variable_that_would_cost_access_control_or_data_prevents_the_start(engine, variable):
-    assert variable.split("=")[0] in refusal(engine, one(environment=[variable], volumes=["./data:/bitnami/etcd"]))
+    environment = dict(each.split("=") for each in (OPEN, variable))
+    assert variable.split("=")[0] in refusal(engine, one(environment=environment, volumes=["./data:/bitnami/etcd"]))
+
+
+def test_without_settings_the_image_starts_only_after_its_advice_is_followed(engine):
+    assert OPEN in refusal(engine, one())
+    serve(engine, one(environment=[OPEN]))
+    with connect(engine) as client:
+        assert client.put("key", "anonymous")
 
 
 def contents(data_dir):
@@ -182,9 +193,9 @@ def test_a_volume_of_etcd_is_converted_on_request_despite_kills(engine, tmp_path
         etcd.kill()
     data = Path(shutil.copytree(etcd.data_dir, tmp_path / "volume/data"))
     run("chown", "-R", "1001:0", data.parent)
-    original, project = contents(data), one(volumes=["./volume:/bitnami/etcd"])
+    original, project = contents(data), one(volumes=["./volume:/bitnami/etcd"], environment=[OPEN])
     assert follow_advice_on_user(engine, project) == "1001:0"
-    project["services"]["etcd"]["environment"] = re.findall(r"\w+=yes", refusal(engine, project))
+    project["services"]["etcd"]["environment"] += re.findall(r"\w+=yes", refusal(engine, project))
     assert contents(data) == original
 
     steps = ["etcd-original/part", "member/db.part", "member/db"]
@@ -208,7 +219,7 @@ def test_a_volume_of_etcd_is_converted_on_request_despite_kills(engine, tmp_path
 
 @pytest.mark.parametrize(("folder", "service"), [("/tmp", {"tmpfs": ["/tmp"]}), ("/var/lib/actcd", {})])
 def test_a_snapshot_with_only_a_name_is_saved_and_found(engine, folder, service):
-    serve(engine, one(**service))
+    serve(engine, one(**service, environment=[OPEN]))
     saved = engine.execute("etcd", "etcdctl", "snapshot", "save", "backup.db")
     assert f"Snapshot saved at {folder}/backup.db" in saved.stdout, saved.stderr
     for command in ("status backup.db", f"restore backup.db --data-dir={folder}/restored"):
@@ -218,7 +229,7 @@ def test_a_snapshot_with_only_a_name_is_saved_and_found(engine, folder, service)
 
 @pytest.mark.parametrize("proxy", ["gateway", "grpc-proxy"])
 def test_the_check_passes_for_a_proxy(engine, proxy):
-    project = one()
+    project = one(environment=[OPEN])
     project["services"]["proxy"] = {"command": f"etcd {proxy} start --endpoints=etcd:2379 --listen-addr=0.0.0.0:23790"}
     up(engine, project)
     wait_for(lambda: engine.execute("proxy", *engine.default_check).returncode == 0, PATIENCE_S, "the proxy is healthy")

@@ -2,5 +2,7 @@
 services:
   etcd:
     entrypoint: actcd
+    environment: [ETCD_ROOT_PASSWORD=sesame]
     volumes: ["data:/var/lib/actcd"]
 volumes: {data: {}}
+x-password: sesame

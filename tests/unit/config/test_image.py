@@ -9,6 +9,9 @@ from actcd.config.image import Container
 from actcd.config.load import SystemInfo, load, load_file
 from actcd.daemon.bootstrap.root_password import read_root_password
 
+ADDRESS = "--listen-client-urls=http://0.0.0.0:2379"
+OPEN = "ALLOW_NONE_AUTHENTICATION=yes"
+
 
 def machine(environ, volumes=(), files=None, working_dir="/"):
     files = files or {}
@@ -49,7 +52,7 @@ def loaded(words="", **container):
     ],
 )
 def test_the_data_directory_follows_settings_then_data_then_volumes(words, container, data_dir):
-    assert loaded(words, **container).config.member.data_dir == data_dir
+    assert loaded(f"{words} {OPEN}", **container).config.member.data_dir == data_dir
 
 
 @pytest.mark.parametrize(
@@ -57,7 +60,32 @@ def test_the_data_directory_follows_settings_then_data_then_volumes(words, conta
     [("", "0.0.0.0"), ("--listen-client-urls=http://10.0.0.1:1", "10.0.0.1"), ("--config-file=f", "localhost")],
 )
 def test_it_listens_on_all_addresses_unless_a_flag_or_a_file_decides(words, host):
-    assert loaded(words, files={"f": ""}).config.member.listen_client_urls[0].host == host
+    assert loaded(f"{words} {OPEN}", files={"f": ""}).config.member.listen_client_urls[0].host == host
+
+
+@pytest.mark.parametrize("words", ["", "--name=a", "ETCD_LISTEN_CLIENT_URLS=", "ETCD_ADVERTISE_CLIENT_URLS=http://a:1"])
+def test_the_default_address_is_refused_without_a_password(words):
+    with pytest.raises(ConfigError, match=f"all addresses.* ETCD_ROOT_PASSWORD, or set {OPEN}"):
+        loaded(words)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        OPEN,
+        "ALLOW_NONE_AUTHENTICATION_FILE=yes",
+        "ETCD_ROOT_PASSWORD=sesame",
+        "ETCD_ROOT_PASSWORD_FILE=f",
+        "--initial-root-password-file=f",
+        "--listen-client-urls=http://0.0.0.0:2379",
+        "ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379",
+        "ETCD_CFG_LISTEN_CLIENT_URLS=http://0.0.0.0:2379",
+        "--config-file=f",
+    ],
+)
+def test_a_password_a_permission_or_an_address_of_the_user_lets_it_start(words):
+    files = {"f": "listen-client-urls: http://0.0.0.0:2379", "yes": "yes\n"}
+    assert loaded(words, files=files).config.member.listen_client_urls[0].host == "0.0.0.0"
 
 
 def test_the_password_counts_beside_a_file_and_a_reload_finds_no_change(monkeypatch):
@@ -101,7 +129,7 @@ def test_a_variable_about_access_or_data_is_not_ignored(words):
     ],
 )
 def test_harmless_variables_pass_silently(words):
-    assert loaded(words).notes == loaded().notes
+    assert loaded(f"{words} {ADDRESS}").notes == loaded(ADDRESS).notes
 
 
 @pytest.mark.parametrize("others", [{}, {"ALLOW_NONE_AUTHENTICATION": "yes"}])
