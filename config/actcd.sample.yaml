@@ -153,8 +153,8 @@
 #tls-min-version: TLS1.2
 # Newest TLS version to accept (empty means the newest available).
 #tls-max-version: ''
-# Origins that may send requests from browsers (* means all).
-#cors: '*'
+# Origins of web pages that may send requests, such as https://example.org (* means all).
+#cors: ''
 # Host names that HTTP requests without TLS may address (* means all).
 #host-whitelist: '*'
 
