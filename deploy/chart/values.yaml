@@ -28,8 +28,9 @@ auth:
   existingSecret: ""
 
 tls:
-  # TLS for clients and between members. Switching it in a running cluster interrupts the service.
-  enabled: false
+  # Required: true for TLS with clients and between members, or false to send passwords and data in clear text.
+  # An upgrade of a release without TLS may omit it. Switching it in a running cluster interrupts the service.
+  enabled: null
   # Secrets with tls.crt, tls.key and ca.crt; by default NAME-server-tls and NAME-peer-tls. Renewals need no restart.
   serverSecret: ""
   peerSecret: ""

@@ -32,7 +32,8 @@ pytestmark = [pytest.mark.deploy, pytest.mark.timeout(1200)]
 CHART = ROOT / "deploy" / "chart"
 DNS_CACHE_S = 30
 """The usual time for which a cluster's DNS keeps a pod's old address."""
-REQUIRED = "image=actcd:1,auth.existingSecret=root"
+REQUIRED = "image=actcd:1,auth.existingSecret=root,tls.enabled=false"
+PLAIN = {"image": "actcd:1", "tls": {"enabled": False}}
 EVERYTHING = "tls.enabled=true,tls.certManager.enabled=true,monitoring.alerts=true,monitoring.serviceMonitor=true"
 ARCHIVE = {
     "archive": {"to": "/archive", "options": {"restore-on-start": True}},
@@ -189,7 +190,7 @@ def test_the_manual_deploys_a_module_a_schema_and_a_secret(release, tmp_path):
         values = yaml.safe_load(text.replace("https://shop.example.org/hook", receiver.entry["options"]["url"]))
         release.kubectl("create", "secret", "generic", "webhook", f"--from-file=webhook-secret={tmp_path}/secret")
         module = rf"--set-file=files.counter\.py={ROOT}/examples/extensions/counter.py"
-        release.upgrade({"image": "actcd:1", "replicas": 1, "files": {"service.json": "{}"}, **values}, module)
+        release.upgrade({**PLAIN, "replicas": 1, "files": {"service.json": "{}"}, **values}, module)
         release.complete(1)
         pods = release.pod_ids()
         assert "a counter is a whole number" in refusal("/counters/a", "many")
@@ -294,7 +295,7 @@ def test_an_earlier_moment_is_restored_in_running_pods(release):
 
 def test_one_member_grows_gets_tls_and_outlasts_its_release(release):
     with ClientWriter(release.endpoints, release.connect) as writer:
-        notes = release.upgrade({"image": "actcd:1", "replicas": 1, "minReadySeconds": 5}).stdout
+        notes = release.upgrade({**PLAIN, "replicas": 1, "minReadySeconds": 5}).stdout
         release.complete(1)
         release.follow_notes(notes)
         release.upgrade({"replicas": 3})
@@ -378,6 +379,7 @@ def test_the_api_server_accepts_the_objects_for_all_values(release):
         ("replica=3", "replica"),
         ("config.initial-cluster=a", "initial-cluster"),
         ("tls.certManager.enabled=true", "tls.enabled=true"),
+        ("tls.enabled=null", "tls.enabled is not set"),
         ("archive.to=backups", "archive"),
     ],
 )
@@ -385,9 +387,32 @@ def test_wrong_values_are_refused(values, cause):
     assert cause in run("helm", "template", CHART, f"--set={REQUIRED}", f"--set={values}", check=False).stderr
 
 
+def test_only_a_release_that_runs_without_tls_may_leave_it_undecided(release):
+    def is_refused(*flags):
+        values = "--set=image=actcd:1,auth.existingSecret=missing"  # no member starts
+        done = release.helm("upgrade", "--install", "--reset-values", "actcd", CHART, values, *flags, check=False)
+        assert bool(done.returncode) == ("tls.enabled is not set" in done.stderr), done.stderr
+        return bool(done.returncode)
+
+    assert is_refused()
+    assert not is_refused("--set=tls.enabled=false")
+    before = release.api("GET", "configmaps/actcd")["data"]  # with the checksum of the pods
+    assert not is_refused("--dry-run=client")
+    assert not is_refused()
+    assert release.api("GET", "configmaps/actcd")["data"] == before
+    assert not is_refused("--set=tls.enabled=true")
+    assert is_refused(), "forgotten values must not turn TLS off"
+
+
+def test_a_rendered_chart_leaves_its_certificates_alone():
+    first = rendered(EVERYTHING)
+    assert (of_kind("Secret", first), len(of_kind("Certificate", first))) == ([], 3)
+    assert rendered(EVERYTHING) == first
+
+
 def test_only_new_data_is_compacted_without_being_asked(release):
     def retention_after(values):
-        notes = release.upgrade({"image": "actcd:1", "auth": {"existingSecret": "missing"}, **values}).stdout
+        notes = release.upgrade({**PLAIN, "auth": {"existingSecret": "missing"}, **values}).stdout
         settings = yaml.safe_load(release.api("GET", "configmaps/actcd")["data"]["actcd.yaml"])
         assert ("keeps all history" in notes) != ("auto-compaction-retention" in settings)
         return settings.get("auto-compaction-retention")
@@ -412,7 +437,7 @@ def test_a_rendered_chart_spares_old_data_unless_asked(values, spares):
 def test_a_rendered_chart_creates_the_password_once(release, plane, earlier):
     def apply(image, *flags):
         """Apply the chart, and run the command of its Job with the Job's account."""
-        text = release.helm("template", "actcd", CHART, f"--set=image={image},replicas=1").stdout
+        text = release.helm("template", "actcd", CHART, f"--set=image={image},replicas=1,tls.enabled=false").stdout
         objects = [each for each in yaml.safe_load_all(text) if each]
         assert of_kind("Secret", objects) == []
         assert "PodSecurity" not in release.kubectl("apply", "-f", "-", *flags, input=text).stderr
@@ -447,7 +472,7 @@ def test_a_rollback_that_would_cost_the_majority_is_refused(release):
         release.helm("rollback", "actcd", revision, check=False)
         return int(release.kubectl("get", "statefulset/actcd", "-o=jsonpath={.spec.replicas}").stdout)
 
-    release.upgrade({"image": "actcd:1", "replicas": 1, "auth": {"existingSecret": "missing"}})  # no member starts
+    release.upgrade({**PLAIN, "replicas": 1, "auth": {"existingSecret": "missing"}})  # no member starts
     for change in ({"replicas": 3}, {"replicas": 5}, {"image": "actcd:2"}):
         release.upgrade(change)
     assert [replicas_after_rollback(revision) for revision in (2, 3, 1, 2, 1)] == [5, 5, 5, 3, 3]

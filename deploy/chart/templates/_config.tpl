@@ -11,6 +11,19 @@ ConfigMap carries the decision to later upgrades. A chart that is only rendered 
 {{- end -}}
 {{- end }}
 
+{{/*
+Fails unless the values decide about TLS, or the release already runs without it. The chart generates no certificates,
+because each rendering would replace them. A dry run cannot see the release, and trusts that it is an upgrade.
+*/}}
+{{- define "actcd.checkTls" -}}
+{{- $running := lookup "v1" "ConfigMap" .Release.Namespace (include "actcd.name" .) | dig "data" "actcd.yaml" "" | fromYaml -}}
+{{- $runsWithout := get $running "members" | toString | contains "=http://" -}}
+{{- $isDryRun := and .Release.IsUpgrade (not (include "actcd.seesCluster" .)) -}}
+{{- if not (or (kindIs "bool" .Values.tls.enabled) $runsWithout $isDryRun) -}}
+{{- fail "tls.enabled is not set, so passwords and data would travel in clear text.\nSet tls.enabled=true, with tls.certManager.enabled=true or your own Secrets. To do without TLS, or for a cluster that already runs without it, set tls.enabled=false" -}}
+{{- end -}}
+{{- end }}
+
 {{/* The settings that the chart decides. */}}
 {{- define "actcd.ownConfig" -}}
 {{- $scheme := include "actcd.scheme" . -}}

@@ -25,7 +25,7 @@ labels:
 {{- end }}
 
 {{- define "actcd.scheme" -}}
-{{ ternary "https" "http" .Values.tls.enabled }}
+{{ if .Values.tls.enabled }}https{{ else }}http{{ end }}
 {{- end }}
 
 {{- define "actcd.clientHost" -}}

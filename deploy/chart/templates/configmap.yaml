@@ -1,3 +1,4 @@
+{{- include "actcd.checkTls" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
