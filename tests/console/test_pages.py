@@ -411,15 +411,16 @@ ATTACKS: Final = {
 
 
 @pytest.mark.parametrize("attack", ATTACKS)
-def test_pages_of_other_sites_have_no_access(browser: Any, server: Server, elsewhere: str, attack: str) -> None:
-    """A developer's store must be safe from other websites that are open beside `make run`."""
-    with browser.new_context() as context:
+def test_pages_of_other_sites_have_no_access(browser: Any, tmp_path: Path, elsewhere: str, attack: str) -> None:
+    """The console refuses other websites even if cors allows them, because it acts with its visitor's login."""
+    settings = {**extension(changes=True), "cors": "*"}
+    with running(Server(actcd(), tmp_path, settings)) as server, browser.new_context() as context:
         page = context.new_page()
         page.goto(elsewhere)
         assert page.evaluate(ATTACKS[attack], f"http://{server.endpoint}")
         assert all("Skip to the content" not in frame.content() for frame in page.frames)
-    with connect(server.endpoint) as client:
-        assert client.kv.Range(pb.RangeRequest(key=b"evil", count_only=True)).count == 0
+        with connect(server.endpoint) as client:
+            assert client.kv.Range(pb.RangeRequest(key=b"evil", count_only=True)).count == 0
 
 
 def test_a_rebound_name_gets_no_page(browser: Any, server: Server) -> None:
