@@ -11,7 +11,6 @@ from base64 import b64encode
 from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import unquote_to_bytes, urlsplit
 
-from actcd.core.secret import shown_part
 from actcd.net.dialing import connect, connect_async
 
 if TYPE_CHECKING:
@@ -133,7 +132,7 @@ def _is_established(proxy: Proxy, head: bytearray, byte: bytes) -> bool:
         return False
     status = head.splitlines()[0].decode("latin-1").partition(" ")[2]
     if status.partition(" ")[0] != "200":
-        raise ConnectionError(f"{proxy} refuses the connection: {shown_part(status, 0, 100)!r}")
+        raise ConnectionError(f"{proxy} refuses the connection: {status[:100]!r}")
     return True
 
 

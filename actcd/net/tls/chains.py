@@ -19,7 +19,6 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from cryptography.x509.oid import ExtendedKeyUsageOID, ExtensionOID, NameOID, SignatureAlgorithmOID
 
-from actcd.core.secret import shown_part
 from actcd.net.tls.constraints import KNOWN_NAMES, names_permitted, policies_permitted
 from actcd.net.tls.syntax import RSA_KEY, check_syntax, fields_of
 
@@ -235,10 +234,7 @@ class _Search:
                 return False
             _check(parent, begun, self._now, is_intermediate=is_intermediate)
         except Rejected as error:
-            name, reason = (
-                shown_part(parent.subject_name.rfc4514_string(), 0, _NAME_LENGTH_MAX),
-                str(error).removeprefix("x509: "),
-            )
+            name, reason = parent.subject_name.rfc4514_string()[:_NAME_LENGTH_MAX], str(error).removeprefix("x509: ")
             self.obstacle = self.obstacle or f"x509: the issuer {name!r} is not accepted: {reason}"
             return False
         return True
@@ -254,7 +250,7 @@ def _check(
     if not certificate.since <= now.replace(microsecond=0) <= certificate.until:
         side = "after" if now > certificate.until else "before"
         bound = certificate.until if now > certificate.until else certificate.since
-        name = shown_part(certificate.subject_name.rfc4514_string(), 0, _NAME_LENGTH_MAX)
+        name = certificate.subject_name.rfc4514_string()[:_NAME_LENGTH_MAX]
         # Unlike Go's text, it lacks the current time, so that the log recognizes a repetition.
         text = f"current time is {side} {bound:%Y-%m-%dT%H:%M:%SZ} for {name!r}"
         raise Rejected(f"x509: certificate has expired or is not yet valid: {text}", "expired")
