@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import json
 import re
-from datetime import datetime
 from typing import TYPE_CHECKING, Any
+
+from google.protobuf.timestamp_pb2 import Timestamp
 
 from actcd.core.membership.member import MalformedMember, Member, json_object, member_from_fields
 
@@ -105,12 +106,12 @@ def keys_in(data: bytes) -> dict[str, int]:
 
 
 def _expiry_ns(node: Any) -> int:
+    expiry = Timestamp()
     try:
-        expiry_s = datetime.fromisoformat(node["ExpireTime"]).timestamp()
+        expiry.FromJsonString(node["ExpireTime"])
     except (TypeError, KeyError, ValueError, OverflowError):
         return NO_EXPIRY
-    # Rounded down, so that the SYNC which deletes the key in etcd is never earlier.
-    return min(int(expiry_s) * 10**9, NO_EXPIRY) if expiry_s > 0 else NO_EXPIRY
+    return min(expiry.ToNanoseconds(), NO_EXPIRY) if expiry.seconds > 0 else NO_EXPIRY
 
 
 def _children(node: object) -> dict[str, object]:

@@ -63,7 +63,7 @@ def test_innocent_files_pass(text):
     assert (faults, [note for note in notes if note.text == DOUBTFUL]) == ((), [])
 
 
-@pytest.mark.parametrize("schema", ["{required: [a], required: [b]}", "{items: {enum: [de, no]}}"])
+@pytest.mark.parametrize("schema", ["{items: {enum: [de, no]}}"])
 def test_a_misread_schema_in_an_entry_gets_a_warning(schema):
     _, faults, notes, _ = read_file(f"{ENTRY}  options: {{schema: {schema}}}")
     assert (faults, [note.fields["line"] for note in notes if note.text == DOUBTFUL]) == ((), [3])

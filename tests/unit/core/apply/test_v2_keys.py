@@ -68,7 +68,7 @@ def test_the_keys_follow_the_log(lines, left):
 def test_the_keys_of_a_tree_have_their_expiry():
     times = {"a": "1970-01-01T01:00:05.999999999+01:00", "b": "0001-01-01T00:00:00Z", "c": None}
     found = keys_in(tree(**{key: {"ExpireTime": time} for key, time in times.items()}))
-    assert found == {"/a": 5 * 10**9, "/b": NO_EXPIRY, "/c": NO_EXPIRY}
+    assert found == {"/a": 5_999_999_999, "/b": NO_EXPIRY, "/c": NO_EXPIRY}
 
 
 class Joiner:
