@@ -57,13 +57,13 @@ class WebhookOptions:
         url = urlsplit(self.url)
         if not re.fullmatch(r"https?://[!-~]+", self.url) or not url.hostname or url.username or url.port == 0:
             raise ValueError("the option url must look like https://host/path: in ASCII, without spaces or a user")
-        if self.ca_file is not None and url.scheme != "https":
-            raise ValueError("the option ca-file protects nothing without TLS; begin url with https://, or remove it")
         if not 0 < self.timeout_s <= 3600:
             raise ValueError("the option timeout-s must be above 0, and at most 3600")
         if self.max_request_bytes < REQUEST_BYTES_MIN:
             raise ValueError(f"the option max-request-bytes must be at least {REQUEST_BYTES_MIN}")
         _ = self.first_secrets, self.tls
+        if self.ca_file is not None and url.scheme != "https":
+            raise ValueError("the option ca-file protects nothing without TLS; begin url with https://, or remove it")
 
     @cached_property
     def first_secrets(self) -> list[bytes]:

@@ -218,8 +218,8 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 
 @pytest.fixture(scope="module")
 def subject(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
-    """The server under test."""
-    with running(Server(actcd(), tmp_path_factory.mktemp("actcd"))) as server:
+    """The server under test, with etcd's default for cors."""
+    with running(Server(actcd(), tmp_path_factory.mktemp("actcd"), {"cors": "*"})) as server:
         yield server
 
 
