@@ -58,6 +58,7 @@ class InitialRootActor(NodeActor[InitialRootMessage]):
         dispatcher: Dispatcher,
         *,
         password_hash: str,
+        without_password: Exception,
         request_ids: RequestIds,
         retry_s: float,
         apply: Address[ApplyMessage],
@@ -65,7 +66,9 @@ class InitialRootActor(NodeActor[InitialRootMessage]):
         secured: Future[None],
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
+        """*secured* gets the error *without_password* if authentication is off and *password_hash* is empty."""
         super().__init__(dispatcher)
+        self._without_password = without_password
         self._password_hash = password_hash
         self._ids = request_ids
         self._retry_s = retry_s
@@ -106,6 +109,8 @@ class InitialRootActor(NodeActor[InitialRootMessage]):
     def _answered(self, status: pb.AuthStatusResponse) -> None:
         if status.enabled:
             self._secured.set_result(None)
+        elif not self._password_hash:
+            self._secured.set_exception(self._without_password)
         else:
             self._logger.info("turning authentication on, because initial-root-password-file is set")
             self._ask(*enabling(self._password_hash))

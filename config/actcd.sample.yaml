@@ -299,8 +299,9 @@
 # list members that began without automatic compaction, and to any older store that was never compacted.
 #auto-compaction-spares-old-data: false
 # File with a password for the user root. The member serves clients only once authentication is on, and turns it on
-# itself. An existing root keeps its password.
-#initial-root-password-file: ''
+# itself. An existing root keeps its password. With an empty value, authentication must be on already. Not set by
+# default.
+#initial-root-password-file: /etc/actcd/root-password
 # Minimum length of a user's password, in characters; 0 also accepts an empty one, as etcd does.
 #auth-password-characters-min: 0
 # From etcd up to 3.5: run a gRPC proxy for the initial cluster instead of a member (readonly: reads only).

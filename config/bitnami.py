@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.config.config_warnings import nearest
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.flags import FLAG_NAMES, variable_of
-from actcd.inputs.kinds import Input, read_input
+from actcd.inputs.paths import read_path
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -50,7 +50,7 @@ def with_files_read(environ: Mapping[str, str], read_text: Callable[[str], str])
     for name in sorted({*_SETTINGS, *_UNSUPPORTED, _ALLOW_NONE}):
         if (variable := f"{name}_FILE") not in _SETTINGS and (path := found.pop(variable, "")):
             try:
-                found[name] = read_text(read_input(Input.READ_PATH, path)[0]).strip()
+                found[name] = read_text(read_path(path, is_written=False)).strip()
             except (OSError, ValueError) as error:
                 raise ConfigError((Fault(variable, None, f"{variable} cannot be read: {error}"),)) from error
     return found

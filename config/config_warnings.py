@@ -26,6 +26,8 @@ class ConfigWarning(NamedTuple):
     level: Literal["info", "warning"]
     text: str
     fields: Mapping[str, object] = {}
+    fails_strict: bool = False
+    """Whether it reports a mistake, such as an ignored key. The others are remarks on settings that work as written."""
 
     def __str__(self) -> str:
         """Return it as one line for a terminal."""

@@ -14,20 +14,20 @@ import yaml
 from actcd.config.config_warnings import ConfigWarning, nearest
 from actcd.config.deprecated import RETIRED_FILE_KEYS
 from actcd.config.errors import BadValue, Fault
-from actcd.config.go_yaml import first_node, line_of, nodes_of, number, parse_yaml
+from actcd.config.go_yaml import first_node, line_of, nodes_of, number, pairs_of, parse_yaml
 from actcd.config.lost_settings import lost_settings
-from actcd.config.schema import BY_NAME, DECLARED
-from actcd.config.slips import ROOT_PASSWORD_FILE, lost_root_password
-from actcd.config.yaml_slips import doubtful_values
+from actcd.config.protections import Request, lost_root_password
+from actcd.config.schema import BY_NAME, DECLARED, ROOT_PASSWORD_FILE
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping, Sequence
 
 UNKNOWN_KEY = "ignored an unknown key in the file"
 NOT_FOR_FILES = "ignored a key that only flags and environment variables can set"
 """Both warnings mean that a line of the file has no effect."""
 REPEATED_KEY = "a key is given twice in the file; the last one counts, but one in lower case before all others"
 
+_EMPTY = "the file is empty, so every setting would have its default: put its content back, or start without a file"
 _NAME_BY_PATH = {each.setting.file_path: each.setting.name for each in DECLARED if each.setting.file_path}
 _OBJECTS = frozenset(path[:depth] for path in _NAME_BY_PATH for depth in range(1, len(path)))
 _KNOWN_KEYS = {".".join(path) for path in _NAME_BY_PATH} | RETIRED_FILE_KEYS.keys()
@@ -41,6 +41,7 @@ class FileValues(NamedTuple):
     notes: tuple[ConfigWarning, ...] = ()
     valueless: tuple[str, ...] = ()
     """Settings whose keys have no value, which means the default."""
+    requests: tuple[Request, ...] = ()
 
 
 def read_file(text: str) -> FileValues:
@@ -50,6 +51,8 @@ def read_file(text: str) -> FileValues:
         root = _parse(text, notes)
     except BadValue as error:
         return FileValues({}, (Fault("", None, f"{error}{_hint(text)}"),))
+    if root in (None, {}) and "#" not in text:  # the result of a failed template, or of an editor on a full disk
+        return FileValues({}, (Fault("", None, _EMPTY),))
     if root is None:
         return FileValues({})
     if not isinstance(root, dict):
@@ -65,7 +68,22 @@ def read_file(text: str) -> FileValues:
     faults += lost_settings(documents, unknown)
     if ROOT_PASSWORD_FILE not in by_name:
         faults += lost_root_password(unknown, 0.66)
-    return FileValues(by_name, tuple(faults), (*notes, *doubtful_values(next(iter(documents), None))), valueless)
+    mistakes = tuple(note._replace(fails_strict=True) for note in notes)
+    return FileValues(by_name, tuple(faults), mistakes, valueless, tuple(_requests(documents)))
+
+
+def _requests(documents: Sequence[yaml.Node]) -> Iterator[Request]:
+    """Yield the keys at the top and in the sections, also those that are repeated or follow a `---`."""
+    sections = [path[0] for path in _OBJECTS]
+    for name, value in (pair for document in documents for pair in pairs_of(document)):
+        key = name.value.lower()
+        if key.startswith("x-"):
+            continue
+        is_section = pairs_of(value) and nearest(key.replace("_", "-"), sections, 0.8)
+        for inner, given in pairs_of(value) if is_section else [(name, value)]:
+            if not inner.value.startswith("x-"):
+                text = given.value if isinstance(given.value, str) else "..." * bool(given.value)
+                yield Request(f"{key}.{inner.value}" if is_section else inner.value, text, inner.start_mark.line + 1)
 
 
 def with_lines(faults: tuple[Fault, ...], text: str) -> tuple[Fault, ...]:

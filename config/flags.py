@@ -11,10 +11,10 @@ from actcd.config.arguments import Word, split_arguments
 from actcd.config.config_warnings import ConfigWarning, nearest
 from actcd.config.deprecated import RETIRED_FLAGS
 from actcd.config.errors import EXIT_SYNTAX, BadValue, Fault
-from actcd.config.schema import BY_NAME
-from actcd.config.slips import ROOT_PASSWORD_FILE, lost_root_password
+from actcd.config.protections import lost_root_password
+from actcd.config.schema import BY_NAME, ROOT_PASSWORD_FILE
 from actcd.config.value_types import SWITCH
-from actcd.inputs.slips import mistyped_flag
+from actcd.inputs.pasted import mistyped_flag
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -55,11 +55,16 @@ def variable_of(name: str) -> str:
 _NAME_BY_VARIABLE = {variable_of(name): name for name in FLAG_NAMES}
 
 
+def is_switch(name: str) -> bool | None:
+    """Return whether the flag *name* needs no value; None if a member has no such flag."""
+    return name in _SWITCHES if name in FLAG_NAMES else None
+
+
 def read_flags(arguments: Sequence[str]) -> FlagValues:
     """Read a command line (without the program's name)."""
     by_name: dict[str, str] = {}
     faults: list[Fault] = []
-    for given in split_arguments(arguments, lambda name: name in _SWITCHES if name in FLAG_NAMES else None):
+    for given in split_arguments(arguments, is_switch):
         if isinstance(given, Word):
             faults.append(_word_fault(given.text))
             break

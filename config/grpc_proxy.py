@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 from actcd.config.setting import flag
 from actcd.config.value_types import (
     DURATION_S,
-    PREFIX,
     READ_PATH,
     SIGNED,
     SWITCH,
@@ -50,9 +49,9 @@ class ProxyFlags:
         TEXT,
         "127.0.0.1:23790",
     )
-    resolver_prefix: str = flag("Key prefix under which proxies register themselves and find each other.", PREFIX, "")
+    resolver_prefix: str = flag("Key prefix under which proxies register themselves and find each other.", TEXT, "")
     resolver_ttl: int = flag("Seconds after which the registration of a stopped proxy expires.", SIGNED, 0)
-    namespace: str = flag("Prefix that the proxy adds to all keys of its clients.", PREFIX, "")
+    namespace: str = flag("Prefix that the proxy adds to all keys of its clients.", TEXT, "")
     data_dir: str = flag("Directory of the certificates that --auto-tls generates.", WRITTEN_PATH, "default.proxy")
     enable_pprof: bool = flag("Whether to show profiles below /debug/pprof/.", SWITCH, False)
     max_send_bytes: int = flag("Maximum size of a message to a member, in bytes; 0 for no limit.", SIGNED, 1_572_864)
@@ -90,7 +89,7 @@ class ProxyFlags:
     )
     experimental_leasing_prefix: str = flag(
         "Key prefix for leasing: the proxy owns keys that are read through it, and answers further reads itself.",
-        PREFIX,
+        TEXT,
         "",
     )
     experimental_enable_grpc_logging: bool = flag("Whether to log every call.", SWITCH, False)
@@ -125,5 +124,7 @@ class ProxyFlags:
             yield "--cert-file and --key-file belong together"
         if self.trusted_ca_file and not (self.cert_file or self.auto_tls):
             yield "--trusted-ca-file needs --cert-file or --auto-tls"
+        if self.client_crl_file and not self.trusted_ca_file:
+            yield "--client-crl-file checks no client without --trusted-ca-file: add that flag, or remove this one"
         if not any(endpoint for endpoint in self.endpoints.split(",")) and not self.discovery_srv:
             yield "no endpoints found"

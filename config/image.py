@@ -9,8 +9,7 @@ from pathlib import PurePath
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.config.bitnami import password_source
-from actcd.config.schema import DEFAULT_NAME
-from actcd.config.slips import ROOT_PASSWORD_FILE
+from actcd.config.schema import DEFAULT_NAME, ROOT_PASSWORD_FILE
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

@@ -9,7 +9,7 @@ from typing import Final
 from actcd.config.config_warnings import nearest
 from actcd.config.errors import BadValue
 from actcd.core.usage.limits import ADDRESS, PREFIX, USER, Limit
-from actcd.inputs.slips import CURLY_QUOTES
+from actcd.inputs.pasted import prefix_fault
 
 LIMITS_MAX: Final = 1000
 REPORT_ONLY: Final = "report-only"
@@ -56,7 +56,7 @@ def _limit(entry: object) -> Limit:
     if not isinstance(entry, dict):
         raise BadValue("expected keys and values, such as {prefix: /a/, keys: 1000}")
     given = {str(key).lower(): value for key, value in entry.items()}
-    for key, value in given.items():  # within braces, YAML reads both slips as keys without values
+    for key, value in given.items():  # within braces, YAML reads both mistakes as keys without values
         if value is None and (":" in key or key[:1].isdigit()):
             advice = f"put a space after the colon of {key}" if ":" in key else "write numbers without commas"
             raise BadValue(advice, (key,))
@@ -82,16 +82,12 @@ def _limit(entry: object) -> Limit:
 
 
 def _subject(kind: str, value: object) -> bytes:
-    if kind == PREFIX and isinstance(value, bytes):  # !!binary
+    if kind != ADDRESS and isinstance(value, bytes):  # !!binary, which is taken as it is
         return value
     if not isinstance(value, str) or (kind != PREFIX and not value):
         raise BadValue(f"{kind} must be a text (put it into quotes), not {value!r}", (kind,))
-    if kind != ADDRESS and value.endswith("*"):
-        raise BadValue(f"{kind} {value} ends with *, but limits have no wildcards", (kind,))
-    if value.startswith(CURLY_QUOTES):
-        raise BadValue(f"{kind} {value} has curly quotes; replace them by straight ones", (kind,))
-    if value != value.strip("\N{NO-BREAK SPACE}"):
-        raise BadValue(f"{kind} has a no-break space, U+00A0; remove it", (kind,))
+    if kind != ADDRESS and (fault := prefix_fault(value)):
+        raise BadValue(f"{kind} {value}: {fault}", (kind,))
     try:
         if kind == ADDRESS:
             network = _network(value.strip())

@@ -18,25 +18,25 @@ from actcd.config.deprecated import RETIRED, RETIRED_FILE_KEYS, RETIRED_FLAGS
 from actcd.config.durations import format_duration
 from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, BadValue, ConfigError, Fault
 from actcd.config.flags import CONFIG_FILE_FLAG, VERSION_FLAG, FlagValues, read_variables, variable_of
-from actcd.config.protections import lost_protections
+from actcd.config.protections import DATA_DIR, PASSWORD_MIN, Request, lost_protections
 from actcd.config.schema import (
     BY_NAME,
     DECLARED,
-    DEFAULT_CLIENT_URLS,
     DEFAULT_NAME,
-    DEFAULT_PEER_URLS,
+    NO_PASSWORD_FILE,
+    ROOT_PASSWORD_FILE,
     SECTION_TYPES,
     Config,
 )
 from actcd.config.seats import EXCLUDED, seated
-from actcd.config.slips import ROOT_PASSWORD_FILE, doubtful_value
 from actcd.config.typed import read_setting
-from actcd.config.urls import InitialMember, Url, parse_url
+from actcd.config.urls import DEFAULT_CLIENT_URLS, DEFAULT_PEER_URLS, InitialMember, Url, parse_url
 from actcd.config.validation import validate, warnings
-from actcd.inputs.kinds import Input, read_input
+from actcd.inputs.kinds import BadInput
+from actcd.inputs.paths import read_path
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Mapping
+    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
     from actcd.config.image import Container
     from actcd.config.setting import Setting
@@ -67,11 +67,20 @@ class SystemInfo(NamedTuple):
     """Returns the folder in which relative paths are resolved; empty to leave them relative."""
 
 
+class DataDirChoice(NamedTuple):
+    """How the data directory was chosen. daemon/bootstrap/own_data.py needs that if the directory has no data."""
+
+    is_default: bool = False
+    objection: str = ""
+    """Why another folder may have been meant, and the way out."""
+
+
 class Loaded(NamedTuple):
     """A valid configuration, and the warnings about it."""
 
     config: Config
     notes: tuple[ConfigWarning, ...]
+    data_dir_choice: DataDirChoice = DataDirChoice()
 
 
 class SettingSource(Enum):
@@ -90,13 +99,24 @@ class SettingValue(NamedTuple):
     value: object
 
 
+class _Found(NamedTuple):
+    """What the sources contain besides the values that count."""
+
+    faults: Sequence[Fault] = ()
+    notes: Sequence[ConfigWarning] = ()
+    valueless: Collection[str] = ()
+    """Settings that are named without a value."""
+    requests: Sequence[Request] = ()
+    path: str = ""
+    """The file, if there is one."""
+
+
 def file_path(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> str:
     """Return the path of the configuration file; empty without one."""
     container = machine.container
     default = bitnami.CONFIG_FILE if container and container.exists(bitnami.CONFIG_FILE) else ""
     typed = flags.by_name.get(CONFIG_FILE_FLAG) or environ.get(variable_of(CONFIG_FILE_FLAG)) or default
-    path: str = read_input(Input.READ_PATH, typed, machine.working_dir())[0]
-    return path
+    return read_path(typed, machine.working_dir(), is_written=False)
 
 
 def load(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> Loaded:
@@ -115,15 +135,12 @@ def load(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> 
 
 
 def _load(path: str, flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo) -> Loaded:
+    outside = _outside(flags, environ)
     if path:
         # The members share one file, so several on one machine need their names from elsewhere.
         if name := flags.by_name.get("name") or environ.get(variable_of("name")):
             machine = machine._replace(host_name=lambda: name)
-        loaded = _file_loaded(path, machine, flags.faults)
-        asks_for_auth = flags.by_name.get(ROOT_PASSWORD_FILE) or environ.get(variable_of(ROOT_PASSWORD_FILE))
-        if asks_for_auth and not loaded.config.own.initial_root_password_file:
-            rule = f"put {ROOT_PASSWORD_FILE} into {path}: beside a file it is ignored, so authentication stays off"
-            raise ConfigError((Fault(ROOT_PASSWORD_FILE, None, rule),))
+        loaded = _file_loaded(path, machine, outside)
         text = "only the configuration file is used; flags and environment variables are ignored"
         if name and loaded.config.seats.members:
             text = "flags and environment variables are ignored, except for the member's name if the file has none"
@@ -134,27 +151,39 @@ def _load(path: str, flags: FlagValues, environ: Mapping[str, str], machine: Sys
     }
     given |= {name: SettingValue(SettingSource.FLAG, f"--{name}", text) for name, text in flags.by_name.items()}
     given = {name: each for name, each in given.items() if name not in {VERSION_FLAG, CONFIG_FILE_FLAG}}
-    given |= _image_defaults(given, machine, SettingSource.VARIABLE)
-    valueless = {name: variable_of(name) for name in BY_NAME if environ.get(variable_of(name)) == ""}
-    valueless |= {name: f"--{name}" for name, text in flags.by_name.items() if not text}
-    return _finish(given, valueless, machine, flags.faults + variables.faults, variables.notes)
+    used = {each.key for each in given.values()}
+    unused = [each for each in outside.requests if each.key not in used]
+    found = outside._replace(faults=flags.faults + variables.faults, notes=variables.notes, requests=unused)
+    return _finish(given, found, machine)
+
+
+def _outside(flags: FlagValues, environ: Mapping[str, str]) -> _Found:
+    """Return what flags and variables ask for, whether or not a file replaces them."""
+    requests = [Request(f"--{name}", text) for name, text in flags.by_name.items()]
+    requests += [Request(name, text) for name, text in environ.items() if name.startswith("ETCD_")]
+    valueless = [
+        it for it in (ROOT_PASSWORD_FILE, PASSWORD_MIN) if flags.by_name.get(it, environ.get(variable_of(it))) == ""
+    ]
+    return _Found(flags.faults, (), valueless, requests)
 
 
 def load_file(path: str, machine: SystemInfo) -> Loaded:
     """Return the configuration in the file at *path*; raise ConfigError with all faults."""
-    return _file_loaded(path, machine, ())
+    return _file_loaded(path, machine, _Found())
 
 
-def _file_loaded(path: str, machine: SystemInfo, faults: tuple[Fault, ...]) -> Loaded:
+def _file_loaded(path: str, machine: SystemInfo, outside: _Found) -> Loaded:
     from actcd.config.file import read_file, with_lines  # loads YAML's library, which most tools do not need
 
     try:
         text = machine.read_text(path)
     except OSError as error:
         reason = (error.strerror or str(error)).lower()
-        raise ConfigError((*faults, Fault("--config-file", path, f"open {path}: {reason}"))) from error
+        raise ConfigError((*outside.faults, Fault("--config-file", path, f"open {path}: {reason}"))) from error
     except ValueError as error:
-        raise ConfigError((*faults, Fault("--config-file", path, f"the file is not UTF-8 text: {error}"))) from error
+        raise ConfigError(
+            (*outside.faults, Fault("--config-file", path, f"the file is not UTF-8 text: {error}"))
+        ) from error
     values = read_file(text)
     given = {
         name: SettingValue(
@@ -162,15 +191,20 @@ def _file_loaded(path: str, machine: SystemInfo, faults: tuple[Fault, ...]) -> L
         )
         for name, value in values.by_name.items()
     }
-    given |= _image_defaults(given, machine, SettingSource.FILE)
-    valueless = {name: BY_NAME[name].setting.file_key for name in values.valueless}
+    found = _Found(
+        (*outside.faults, *values.faults),
+        values.notes,
+        (*outside.valueless, *values.valueless),
+        (*values.requests, *outside.requests),
+        path,
+    )
     try:
-        config, notes = _finish(given, valueless, machine, faults + values.faults, values.notes)
+        config, notes, choice = _finish(given, found, machine)
     except ConfigError as error:
         raise ConfigError(with_lines(error.faults, text)) from None
     folder, working_dir = str(PurePath(path).parent), machine.working_dir()
     entries = tuple(entry._replace(folder=folder, working_dir=working_dir) for entry in config.own.extensions)
-    return Loaded(config._replace(own=config.own._replace(extensions=entries)), notes)
+    return Loaded(config._replace(own=config.own._replace(extensions=entries)), notes, choice)
 
 
 def _image_defaults(
@@ -183,14 +217,10 @@ def _image_defaults(
     return {name: SettingValue(origin, name, text) for name, text in defaults.items()}
 
 
-def _finish(
-    given: dict[str, SettingValue],
-    valueless: Mapping[str, str],
-    machine: SystemInfo,
-    faults: Iterable[Fault],
-    notes: Iterable[ConfigWarning],
-) -> Loaded:
-    all_faults, all_notes, working_dir = list(faults), list(notes), machine.working_dir()
+def _finish(given: dict[str, SettingValue], found: _Found, machine: SystemInfo) -> Loaded:
+    all_faults, all_notes, working_dir = list(found.faults), list(found.notes), machine.working_dir()
+    typed_data_dir = str(given[DATA_DIR].value) if DATA_DIR in given else ""
+    given |= _image_defaults(given, machine, SettingSource.FILE if found.path else SettingSource.VARIABLE)
     _replace_retired(given, all_faults, all_notes)
     values: dict[str, Any] = {}
     unreadable: set[str] = set()
@@ -206,10 +236,18 @@ def _finish(
             unreadable.add(name)
             continue
         all_faults.extend(_value_faults(setting, each, value))
-        values[name], doubts = read_setting(setting.kind, value, working_dir)
-        all_notes += [doubtful_value(key=each.key, reason=doubt) for doubt in doubts]
+        try:
+            values[name] = read_setting(setting.kind, value, working_dir)
+        except BadInput as error:
+            all_faults.append(Fault(each.key, None, f"{each.key}: {error}"))
+            values[name] = value  # so that no other fault follows from its absence
         if setting.note is not None and (value != setting.default or (setting.deprecated and not in_file)):
             all_notes.append(ConfigWarning("warning", setting.note, {"key": each.key}))
+    if not values.get(ROOT_PASSWORD_FILE) and ROOT_PASSWORD_FILE in {*given, *found.valueless}:
+        values[ROOT_PASSWORD_FILE] = NO_PASSWORD_FILE
+    if PASSWORD_MIN in found.valueless and PASSWORD_MIN not in given:
+        rule = f"{PASSWORD_MIN} has no value, so passwords of any length would be accepted: give it one, or remove it"
+        all_faults.append(Fault(PASSWORD_MIN, None, rule))
     if values.get("members"):
         excluded = [given[name].key for name in EXCLUDED if values.get(name)]
         all_faults += [Fault(key, None, f"members replaces {key}: remove one of the two") for key in excluded]
@@ -219,10 +257,22 @@ def _finish(
     if config.seats.members:
         explicit.append("advertise-client-urls")  # it follows from the seat
     all_faults.extend(validate(config, explicit, unreadable))
+    if not unreadable:
+        reported = {fault.key for fault in all_faults}
+        all_faults += lost_protections(config, (it for it in found.requests if it.key not in reported), found.path)
     if all_faults:
         raise ConfigError(tuple(all_faults))
-    unset = {name: key for name, key in valueless.items() if name not in given or given[name].value == ""}
-    return Loaded(config, (*all_notes, *lost_protections(config, unset), *warnings(config)))
+    return Loaded(config, (*all_notes, *warnings(config)), _choice(typed_data_dir, config, found, working_dir))
+
+
+def _choice(typed: str, config: Config, found: _Found, working_dir: str) -> DataDirChoice:
+    if typed.startswith("~"):
+        return DataDirChoice(objection="~ is another folder under sudo or systemd: write the whole path as data-dir")
+    for request in () if typed else (each for each in found.requests if each.meant == DATA_DIR):
+        if PurePath(read_path(request.value, working_dir, is_written=True)) != PurePath(config.member.data_dir):
+            advice = f"write data-dir once in {found.path}, without indentation" if found.path else "set ETCD_DATA_DIR"
+            return DataDirChoice(objection=f"{request.key}, which names {request.value}, is ignored: {advice}")
+    return DataDirChoice(is_default=not typed)
 
 
 def _replace_retired(given: dict[str, SettingValue], faults: list[Fault], notes: list[ConfigWarning]) -> None:
@@ -248,7 +298,9 @@ def _replace_retired(given: dict[str, SettingValue], faults: list[Fault], notes:
             given[retired.successor] = newer._replace(value=f"{value},{newer.value}")  # the last value of a gate counts
         else:
             notes.append(
-                ConfigWarning("warning", "a retired name is ignored, because its successor is also set", fields)
+                ConfigWarning(
+                    "warning", "a retired name is ignored, because its successor is also set", fields, fails_strict=True
+                )
             )
 
 

@@ -1,6 +1,6 @@
-"""Finds slips in the file by which a running member would lose a setting that it reloads, or a part of one.
+"""Finds mistakes in the file by which a running member would lose a setting that it reloads, or a part of one.
 
-They are faults. In etcd's settings the same slips are only warnings, because etcd accepts such a file.
+They are faults. In etcd's settings the same mistakes are only warnings, because etcd accepts such a file.
 """
 
 from __future__ import annotations
@@ -56,7 +56,8 @@ def _merged_items(key: str, items: yaml.Node | None) -> Iterator[Fault]:
             yield Fault(key, None, reason, line=name.start_mark.line + 1)
         for section, value in pairs_of(item):
             for name in (name for inner in _within(value) for name in repeated_keys(inner)):
-                yield Fault(key, None, f"{one} has {section.value}.{name.value} twice", line=name.start_mark.line + 1)
+                rule = f"{one} has {name.value} twice below {section.value}, so the first would be lost; remove one"
+                yield Fault(key, None, rule, line=name.start_mark.line + 1)
 
 
 def _misplaced(key: str, top: dict[str, yaml.Node]) -> str:

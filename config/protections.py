@@ -1,52 +1,98 @@
-"""Finds settings of security that are named without a value, as a template leaves them if its variable is unset."""
+"""Finds keys, flags and variables that ask for a protection or a data directory, but have no effect.
+
+They are misspelt, misplaced, repeated, or stand beside a file. All are found in one way: each *request* names a setting
+by its likeness, and is compared with the resulting configuration.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.config.slips import ROOT_PASSWORD_FILE, doubtful_value
+from actcd.config.config_warnings import nearest
+from actcd.config.errors import Fault
+from actcd.config.schema import ROOT_PASSWORD_FILE
 from actcd.config.tls import clients_side, peers_side
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterable, Iterator
 
-    from actcd.config.config_warnings import ConfigWarning
     from actcd.config.schema import Config
+    from actcd.config.tls import TlsSettings
 
-_ALWAYS: Final = {
-    ROOT_PASSWORD_FILE: "authentication stays off",
-    "auth-password-characters-min": "passwords of any length are accepted",
-    "host-whitelist": "requests for any host name are answered",
+DATA_DIR: Final = "data-dir"
+PASSWORD_MIN: Final = "auth-password-characters-min"  # noqa: S105 - the name of a setting
+
+_KEYS: Final = {
+    **{key: key for key in (DATA_DIR, ROOT_PASSWORD_FILE, PASSWORD_MIN, "host-whitelist")},
+    **dict.fromkeys(("client-cert-auth", "cert-auth", "client-auth"), "client-cert-auth"),
+    **dict.fromkeys(("trusted-ca-file", "ca-file"), "trusted-ca-file"),
+    **{f"{start}crl-file": "crl-file" for start in ("", "client-")},
+    **{start + key: key for start in ("", "cert-", "client-cert-") for key in ("allowed-cn", "allowed-hostname")},
+    **dict.fromkeys(("cert-file", "client-cert-file", "client-cert"), ""),
 }
-_WITH_CLIENT_TLS: Final = {
-    "client-cert-auth": "it does not ask for clients' certificates",
-    "trusted-ca-file": "no CA of your own verifies clients",
-    "client-crl-file": "revoked certificates are accepted",
-    "client-transport-security.allowed-cn": "any common name is accepted",
-    "client-cert-allowed-hostname": "any host name is accepted",
-}
-_WITH_PEER_TLS: Final = {
-    "peer-client-cert-auth": "it does not ask for peers' certificates",
-    "peer-trusted-ca-file": "no CA of your own verifies peers",
-    "peer-crl-file": "revoked certificates are accepted",
-    "peer-cert-allowed-cn": "any common name is accepted",
-    "peer-cert-allowed-hostname": "any host name is accepted",
-}
-_WITH_ANY_TLS: Final = {"cipher-suites": "all cipher suites are offered", "tls-min-version": "TLS 1.2 is accepted"}
+"""The key in the file for each spelling, without `peer-`. The last ones only resemble a protection."""
+_LIKENESS_MIN: Final = 0.85
+_OFF: Final = frozenset(("", "~", "null", "0", "f", "false", "n", "no", "off", "*"))
 
 
-def lost_protections(config: Config, valueless: Mapping[str, str]) -> Iterator[ConfigWarning]:
-    """Yield a warning for each protection in *valueless*, which has the keys of settings as typed, by their names.
+class Request(NamedTuple):
+    """A key, flag or variable as the user wrote it, whether or not it counts."""
 
-    The settings of a side without TLS protect nothing, and etcd's sample file leaves them without values.
-    """
-    with_clients, with_peers = clients_side(config).has_certificate, peers_side(config).has_certificate
-    results = {
-        **_ALWAYS,
-        **(_WITH_CLIENT_TLS if with_clients else {}),
-        **(_WITH_PEER_TLS if with_peers else {}),
-        **(_WITH_ANY_TLS if with_clients or with_peers else {}),
-    }
-    for name, key in valueless.items():
-        if name in results:
-            yield doubtful_value(key=key, reason=f"it has no value, so {results[name]}; give it one, or remove it")
+    key: str
+    """With dots between the levels of a file."""
+    value: str
+    line: int = 0
+    """0 outside the file."""
+
+    @property
+    def words(self) -> str:
+        return self.key.removeprefix("--").removeprefix("ETCD_").lower().replace("_", "-")
+
+    @property
+    def meant(self) -> str:
+        """The last part of the key that it asks for; empty if that is no protection, or is turned off."""
+        if self.value.lower() in _OFF:
+            return ""
+        spelling = nearest(self.words.rpartition(".")[2].removeprefix("peer-"), _KEYS, _LIKENESS_MIN)
+        is_for_clients = spelling == "ca-file" and not self.line  # several of etcd's clients read such a variable
+        return "" if spelling is None or is_for_clients else _KEYS[spelling]
+
+
+def lost_protections(config: Config, requests: Iterable[Request], path: str) -> Iterator[Fault]:
+    """Yield a fault for each request whose protection *config* lacks. *path* is the file, if there is one."""
+    for request in requests:
+        for key, result in _lacking(config, request):
+            advice = f"write {key} in {path}, once" if path else "spell it as in `actcd help flags`"
+            rule = f"{request.key} is ignored, so {result}: {advice}, or remove it"
+            yield Fault(request.key, None, rule, line=request.line)
+
+
+def lost_root_password(keys: Iterable[str], likeness_min: float) -> Iterator[Fault]:
+    """Yield a fault for each of the unknown *keys* or variables that was meant to turn authentication on."""
+    for key in keys:
+        if nearest(Request(key, "").words.rpartition(".")[2], [ROOT_PASSWORD_FILE], likeness_min):
+            meant = "ETCD_INITIAL_ROOT_PASSWORD_FILE" if key.isupper() else f"{ROOT_PASSWORD_FILE}, without indentation"
+            yield Fault(key, None, f"{key} is no setting, so authentication would stay off; did you mean {meant}?")
+
+
+def _lacking(config: Config, request: Request) -> Iterator[tuple[str, str]]:
+    """Yield the key that *request* needs and *config* lacks, with the result."""
+    key, own = request.meant, config.own
+    if key == ROOT_PASSWORD_FILE and not own.initial_root_password_file:
+        yield key, "authentication would stay off"
+    elif key == PASSWORD_MIN and not own.auth_password_characters_min:
+        yield key, "passwords of any length would be accepted"
+    elif key == "host-whitelist" and set(config.security.host_whitelist) <= {"*"}:
+        yield key, "requests for any host name would be answered"
+    elif "peer" in request.words:
+        yield from _lacking_on(peers_side(config), key, "peer")
+    else:
+        yield from _lacking_on(clients_side(config), key, "client")
+        # A key that has lost its indentation may have belonged to either section.
+        if request.line and "." not in request.key and peers_side(config).has_certificate:
+            yield from _lacking_on(peers_side(config), key, "peer")
+
+
+def _lacking_on(side: TlsSettings, key: str, name: str) -> Iterator[tuple[str, str]]:
+    if not side.protections.get(key, True):
+        yield f"{key} below {name}-transport-security", f"it would check no {name}"

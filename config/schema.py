@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.config import validators as checks
 from actcd.config.setting import DECLARED_SETTINGS, Setting, setting
-from actcd.config.urls import InitialMember, Url, parse_urls
+from actcd.config.urls import DEFAULT_CLIENT_URLS, DEFAULT_PEER_URLS, InitialMember, Url
 from actcd.config.value_types import (
     ALLOWED,
+    DATA_PATH,
     DURATION_S,
     EXTENSIONS,
     GATES,
@@ -36,7 +37,6 @@ from actcd.config.value_types import (
     UNSIGNED_32,
     URLS,
     V2_DEPRECATION,
-    WRITTEN_PATH,
     choice,
 )
 from actcd.core.secret import Secret
@@ -50,9 +50,10 @@ if TYPE_CHECKING:
     from actcd.core.usage.limits import Limit
 
 DEFAULT_NAME = "default"
-DEFAULT_PEER_URLS = parse_urls("http://localhost:2380")
-DEFAULT_CLIENT_URLS = parse_urls("http://localhost:2379")
 DEFAULT_ROTATION = '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'
+ROOT_PASSWORD_FILE = "initial-root-password-file"  # noqa: S105 - the name of a setting
+NO_PASSWORD_FILE = "(empty)"  # noqa: S105
+"""The value of that setting if it is named without one. The member then needs authentication, but cannot turn it on."""
 
 _NOT_IN_LEVELDB = "tunes etcd's bbolt; LevelDB needs no such setting, so it has no effect"
 
@@ -61,9 +62,9 @@ class MemberSettings(NamedTuple):
     """Member."""
 
     name: str = setting("name", TEXT, DEFAULT_NAME, "Human-readable name of this member.")
-    data_dir: str = setting("data-dir", WRITTEN_PATH, "", "Path to the data directory.", shown_default="${name}.etcd")
+    data_dir: str = setting("data-dir", DATA_PATH, "", "Path to the data directory.", shown_default="${name}.etcd")
     wal_dir: str = setting(
-        "wal-dir", WRITTEN_PATH, "", "Path to a separate WAL directory; if empty, member/wal in the data directory."
+        "wal-dir", DATA_PATH, "", "Path to a separate WAL directory; if empty, member/wal in the data directory."
     )
     snapshot_count: int = setting(
         "snapshot-count",
@@ -863,11 +864,11 @@ class ActcdOptions(NamedTuple):
         " the list members that began without automatic compaction, and to any older store that was never compacted.",
     )
     initial_root_password_file: str = setting(
-        "initial-root-password-file",
+        ROOT_PASSWORD_FILE,
         READ_PATH,
         "",
         "File with a password for the user root. The member serves clients only once authentication is on, and turns it"
-        " on itself. An existing root keeps its password.",
+        " on itself. An existing root keeps its password. With an empty value, authentication must be on already.",
     )
     auth_password_characters_min: int = setting(
         "auth-password-characters-min",

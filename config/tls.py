@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.config.config_warnings import ConfigWarning
 from actcd.config.errors import Fault
+from actcd.config.urls import DEFAULT_CLIENT_URLS, parse_url
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -86,6 +87,18 @@ class TlsSettings(NamedTuple):
         """Whether connecting clients or peers must have a certificate."""
         return self.client_cert_auth or bool(self.trusted_ca_file)
 
+    @property
+    def protections(self) -> dict[str, bool]:
+        """Whether each check of the other side's certificate is asked for, by its key in the file."""
+        has_names = bool(self.allowed_cn or self.allowed_hostname)
+        return {
+            "client-cert-auth": self.requires_certificates,
+            "trusted-ca-file": bool(self.trusted_ca_file),
+            "crl-file": bool(self.crl_file),
+            "allowed-cn": has_names,
+            "allowed-hostname": has_names,
+        }
+
 
 def clients_side(config: Config) -> TlsSettings:
     """Return the TLS settings for clients."""
@@ -147,6 +160,7 @@ def tls_faults(config: Config) -> Iterator[Fault]:
     for side in (clients_side(config), peers_side(config)):
         yield from _side_faults(side, security.self_signed_cert_validity_years)
     yield from _urls_without_certificate(config)
+    yield from _idle_protections(config)
 
 
 def _side_faults(side: TlsSettings, validity_years: int) -> Iterator[Fault]:
@@ -197,17 +211,53 @@ def _urls_without_certificate(config: Config) -> Iterator[Fault]:
             yield Fault("--listen-peer-urls", str(url), rule)
 
 
+def _idle_protections(config: Config) -> Iterator[Fault]:
+    """Yield a fault for each side whose checks of certificates apply to no listener."""
+    member, listed = config.member, config.seats.members
+    client_urls = (*member.listen_client_urls, *member.listen_client_http_urls, *config.metrics.listen_metrics_urls)
+    # Without a seat, as when a command reads the members' common file, the URLs that follow from it are not known.
+    is_seatless = bool(listed) and member.name not in {seat.name for seat in listed}
+    if not is_seatless or member.listen_client_urls != DEFAULT_CLIENT_URLS:
+        yield from _idle(clients_side(config), "client", client_urls)
+    if not is_seatless and config.own.proxy == "off":  # a proxy has no listener for peers
+        side = peers_side(config)
+        others = [url for each in config.clustering.initial_cluster for url in each.peer_urls]
+        dials_tls = any(url.secure for url in (*others, *(parse_url(seat.url) for seat in listed)))
+        if dials_tls and not _secure(member.listen_peer_urls):
+            # These also verify the peers that this member connects to.
+            side = side._replace(trusted_ca_file="", crl_file="", allowed_cn=(), allowed_hostname=())
+        yield from _idle(side, "peer", member.listen_peer_urls)
+
+
+def _idle(side: TlsSettings, name: str, urls: tuple[Url, ...]) -> Iterator[Fault]:
+    given = {
+        "client-cert-auth": side.client_cert_auth,
+        "trusted-ca-file": side.trusted_ca_file,
+        "crl-file": side.crl_file,
+        "allowed-cn": side.allowed_cn,
+        "allowed-hostname": side.allowed_hostname,
+    }
+    keys = " and ".join(key for key, value in given.items() if value)
+    if not keys or side.self_signed:  # which has a fault of its own
+        return
+    if not _secure(urls):
+        cause, advice = f"no URL in listen-{name}-urls has https", "listen on https"
+    elif not side.requires_certificates:
+        cause, advice = "no certificate is required", "add trusted-ca-file"
+    else:
+        return
+    rule = f"{keys} would check no {name}, because {cause}: {advice}, or remove what has no effect"
+    yield Fault(f"{name}-transport-security", None, rule)
+
+
 def tls_warnings(config: Config) -> Iterator[ConfigWarning]:
     """Yield warnings about settings that appear safer than they are."""
-    for side, auto_key, names_key, urls in (
-        (clients_side(config), "auto-tls", "client-transport-security", config.member.listen_client_urls),
-        (peers_side(config), "peer-auto-tls", "peer-transport-security", config.member.listen_peer_urls),
+    for side, auto_key, urls in (
+        (clients_side(config), "auto-tls", config.member.listen_client_urls),
+        (peers_side(config), "peer-auto-tls", config.member.listen_peer_urls),
     ):
         if side.auto and not side.self_signed:
             yield ConfigWarning("warning", "a certificate is configured, so none is generated", {"key": auto_key})
-        if (side.crl_file or side.allowed_cn or side.allowed_hostname) and not side.requires_certificates:
-            text = "allowed names and revocation lists have no effect, because no client certificate is required"
-            yield ConfigWarning("warning", text, {"key": names_key})
         for url in urls:
             if not url.secure and (side.cert_file or side.requires_certificates):
                 text = "a URL without TLS does not use the configured certificate and client authentication"

@@ -17,27 +17,18 @@ if TYPE_CHECKING:
 _KEY_FILE: Final = r"(?<=-key=)[^,=]+(?=,|$)"
 
 
-def read_setting(kind: ValueType[Any], value: Any, working_dir: str) -> tuple[Any, list[str]]:
-    """Return what the parsed *value* means, and the doubts about it."""
-    doubts: list[str] = []
-
-    def read(part: Any) -> Any:
-        meant, doubt = read_input(kind.input, part, working_dir)
-        if doubt:
-            doubts.append(doubt)
-        return meant
+def read_setting(kind: ValueType[Any], value: Any, working_dir: str) -> Any:
+    """Return what the parsed *value* means. Raises BadInput."""
 
     def read_key(found: re.Match[str]) -> str:
-        path: str = read(found[0])
+        path: str = read_input(kind.input, found[0], working_dir)
         return found[0] if "," in path or "=" in path else path  # these would end the option
 
     if kind is LOG_OUTPUTS:
-        return tuple(sorted({each if each in NOT_FILES else read(each) for each in value})), doubts
+        return tuple(sorted({it if it in NOT_FILES else read_input(kind.input, it, working_dir) for it in value}))
     if kind is TOKEN_OPTIONS:
-        return re.sub(_KEY_FILE, read_key, value), doubts
-    if value == PASSWORD_IN_VARIABLE:
-        return value, []
-    return read(value), doubts
+        return re.sub(_KEY_FILE, read_key, value)
+    return value if value == PASSWORD_IN_VARIABLE else read_input(kind.input, value, working_dir)
 
 
 def with_whole_paths(kind: ValueType[Any], value: str, working_dir: str) -> str:

@@ -104,3 +104,7 @@ def _split_host_port(authority: str, text: str) -> tuple[str, int]:
     if not colon or not (port.isascii() and port.isdigit()) or int(port) > PORT_MAX:
         raise BadValue(f'URL address does not have the form "host:port": {text}')
     return host, int(port)
+
+
+DEFAULT_PEER_URLS = parse_urls("http://localhost:2380")
+DEFAULT_CLIENT_URLS = parse_urls("http://localhost:2379")

@@ -56,15 +56,22 @@ def warnings(config: Config) -> Iterator[ConfigWarning]:
     retention = config.clustering.auto_compaction_retention
     if config.clustering.auto_compaction_mode == "revision" and retention and plain_number(retention) is None:
         fields = {"key": "auto-compaction-retention", "retention": retention}
-        yield ConfigWarning("warning", "mode revision needs a number of revisions; a duration compacts nothing", fields)
+        yield ConfigWarning(
+            "warning",
+            "mode revision needs a number of revisions; a duration compacts nothing",
+            fields,
+            fails_strict=True,
+        )
     if not is_bcrypt_cost(config.auth.bcrypt_cost):
         fields = {"key": "bcrypt-cost", "used": BCRYPT_COST_DEFAULT}
         yield ConfigWarning("warning", "the cost of hashing passwords is not from 4 to 31; the default is used", fields)
     if config.own.pin_actors and config.own.dispatcher == "loop":
-        yield ConfigWarning("warning", "pin-actors has no effect without dispatcher: threads", {"key": "pin-actors"})
+        yield ConfigWarning(
+            "warning", "pin-actors has no effect without dispatcher: threads", {"key": "pin-actors"}, fails_strict=True
+        )
     yield from tls_warnings(config)
     for unknown in parse_token_options(config.auth.auth_token).unknown:
-        yield ConfigWarning("warning", "ignored an unknown option of auth-token", {"key": unknown})
+        yield ConfigWarning("warning", "ignored an unknown option of auth-token", {"key": unknown}, fails_strict=True)
     gates = member.feature_gates
     for gate in without_effect(gates):
         fields = {"key": gate}

@@ -101,7 +101,7 @@ def _split(text: str) -> tuple[str, ...]:
 def _duration_of(value: object) -> float:
     """Accept nanoseconds, as in etcd's files, and also texts such as ``5s``, which are easier to read."""
     if isinstance(value, str):
-        return parse_duration_s(value)
+        return to_seconds(int(value)) if re.fullmatch(r"-?[1-9][0-9]{0,19}", value) else parse_duration_s(value)
     if isinstance(value, bool) or not isinstance(value, int):
         raise BadValue(f"expected whole nanoseconds or a duration such as 5s, found {_describe(value)}")
     return to_seconds(value)
@@ -124,6 +124,8 @@ def _number(name: str, least: int, most: int) -> ValueType[int]:
         return within(int(text, 8 if octal else 0))
 
     def from_file(value: object) -> int:
+        if isinstance(value, str) and len(value) <= DIGITS_MAX and _NUMBER.fullmatch(value):
+            return from_text(value)  # templates put numbers into quotes
         if isinstance(value, bool) or not isinstance(value, int):
             raise BadValue(f"{expected}, found {_describe(value)}")
         return within(value)
@@ -189,8 +191,8 @@ _LEVELS = choice("3.5", "3.6", "3.7")
 LEVEL: ValueType[str] = ValueType("3.5|3.6|3.7", _LEVELS.from_text, _level_of, str, str, empty_is_unset=True)
 TEXT: ValueType[str] = ValueType("text", str, _text_of, str, str)
 WRITTEN_PATH: ValueType[str] = TEXT._replace(input=Input.WRITTEN_PATH)
+DATA_PATH: ValueType[str] = TEXT._replace(input=Input.DATA_PATH)
 READ_PATH: ValueType[str] = TEXT._replace(input=Input.READ_PATH)
-PREFIX: ValueType[str] = TEXT._replace(input=Input.PREFIX)
 SECRET: ValueType[Secret] = ValueType(
     "text", Secret, lambda value: Secret(_text_of(value)), str, str, input=Input.PASSWORD
 )

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import yaml
 
-from actcd.config.schema import DECLARED, Declared
+from actcd.config.schema import DECLARED, ROOT_PASSWORD_FILE, Declared
 from actcd.config.value_types import DURATION_S
 from tools.generated_text import notice
 
@@ -62,8 +62,11 @@ def _entry(declared: Declared) -> str:
         meaning += f" Default: {setting.default_text}."
     if setting.shown_default is not None:
         meaning += f" Default: {setting.shown_default}."
+    if setting.name == ROOT_PASSWORD_FILE:
+        meaning += " Not set by default."
     indent = "  " * (len(setting.file_path) - 1)
     prose = textwrap.indent(textwrap.fill(meaning, WIDTH), "# ")
-    value = yaml.safe_dump(setting.kind.to_file(setting.default), width=1000, default_flow_style=True)
+    shown = "/etc/actcd/root-password" if setting.name == ROOT_PASSWORD_FILE else setting.default  # empty is no default
+    value = yaml.safe_dump(setting.kind.to_file(shown), width=1000, default_flow_style=True)
     value = value.removesuffix("\n").removesuffix("\n...")  # the end marker of a document with a single scalar
     return f"{prose}\n#{indent}{setting.file_path[-1]}: {value}"

@@ -24,17 +24,23 @@ from actcd.actors.extensions.directory import Directory
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.load import load_file
-from actcd.config.slips import DOUBTFUL, doubtful_value
 from actcd.daemon.at_exit import AtExit
-from actcd.daemon.embedded_settings import absolute_path, actor_classes, path_doubt, plain_settings, with_absolute_paths
-from actcd.daemon.logging.logger import make_logger, write_notes
+from actcd.daemon.bootstrap.own_data import expect_own_data
+from actcd.daemon.embedded_settings import (
+    absolute_path,
+    actor_classes,
+    path_setting,
+    plain_settings,
+    with_absolute_paths,
+)
+from actcd.daemon.logging.logger import make_logger
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.rlimit import raise_limit_to
 from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE
 from actcd.daemon.server import REFUSALS, StartError, launch
 from actcd.daemon.temporary_folder import TemporaryFolder
 from actcd.daemon.wiring.extension_loader import find_extensions
-from actcd.inputs.paths import working_folder
+from actcd.inputs.paths import forced, working_folder
 from actcd.net.ports import check_port, reserve_port
 from actcd.waiting import wait_for_event, wait_interruptibly
 
@@ -46,7 +52,7 @@ if TYPE_CHECKING:
     import pykka
     import structlog
 
-    from actcd.config.config_warnings import ConfigWarning
+    from actcd.config.load import Loaded
     from actcd.config.schema import Config, Logging
     from actcd.core.clock import Clock
     from actcd.daemon.running_member import RunningMember
@@ -161,16 +167,14 @@ class Node(ManagedServer):
         self._temporary: TemporaryFolder | None = None
         if data_dir is None:  # the start creates it: Ctrl+C may come before the caller can close the node
             self._temporary = TemporaryFolder()
-            data_dir = self._temporary.path
+            data_dir = forced(str(self._temporary.path))
         self.data_dir = absolute_path(data_dir)
-        self._data_dir_doubt = path_doubt(data_dir)
+        self._data_dir_setting = path_setting(data_dir)
         self._working_dir = working_folder()
         self._settings = with_absolute_paths(settings or {}) | ({"extensions": list(extensions)} if extensions else {})
         self.peer_url = f"http://127.0.0.1:{self.peer_port}"
         """URL for other members: that of the node, or of a proxy in front of it."""
         self._initial_cluster = ""
-        self._doubts: list[ConfigWarning] = []
-        """Those of the configuration that was loaded last."""
         self._directory = Directory()
         self._running: RunningMember | None = None
         self._host: ThreadActorSystem | None = None
@@ -206,6 +210,9 @@ class Node(ManagedServer):
 
     def config(self) -> Config:
         """Return its configuration.  Raises ConfigError."""
+        return self._load().config
+
+    def _load(self) -> Loaded:
         values = self.settings()
         machine = THIS_MACHINE._replace(
             read_text=lambda _path: json.dumps(values), working_dir=lambda: self._working_dir
@@ -215,16 +222,13 @@ class Node(ManagedServer):
         in_vain = [note.fields for note in loaded.notes if note.text in {UNKNOWN_KEY, NOT_FOR_FILES}]
         if in_vain:
             raise ConfigError(tuple(map(_unknown, in_vain)))
-        self._doubts = [note for note in loaded.notes if note.text == DOUBTFUL and note.fields["key"] != "data-dir"]
-        if self._data_dir_doubt:
-            self._doubts.append(doubtful_value(key="data-dir", reason=self._data_dir_doubt))
-        return loaded.config
+        return loaded
 
     def settings(self) -> dict[str, object]:
         """Return the contents of its configuration file.  Raises ConfigError."""
         return {
             "name": self.name,
-            "data-dir": str(self.data_dir),
+            "data-dir": self._data_dir_setting,
             "listen-client-urls": self.url,
             "advertise-client-urls": self.url,
             "listen-peer-urls": f"http://127.0.0.1:{self.peer_port}",
@@ -250,7 +254,6 @@ class Node(ManagedServer):
         config = self.config()
         self._reserve_data_dir()
         logger = self._make_logger(config.logging)
-        write_notes(logger, self._doubts)
         self._host = host = ThreadActorSystem(logger, _leave, self.clock)
         for event in (self._stop_wanted, self._ready, self._over):
             event.clear()
@@ -258,6 +261,7 @@ class Node(ManagedServer):
         self._is_abandoned = False
         launched: Future[RunningMember] = Future()
         try:
+            expect_own_data(self._load())
             # On this thread: the module that starts the node may contain the extensions, and be only partly imported.
             extensions = find_extensions(config.own.extensions, classes=actor_classes(self._settings.get("extensions")))
             given_up, directory = self._stop_wanted.is_set, self._directory

@@ -12,7 +12,7 @@ from typing import Any
 
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.validation import NOT_FILES
-from actcd.inputs.paths import read_path
+from actcd.inputs.paths import forced, path_fault, read_path
 
 
 def plain_settings(settings: Mapping[str, object]) -> dict[str, object]:
@@ -40,18 +40,18 @@ def _anchored(key: str, value: object) -> object:
 
 
 def _absolute(value: Any) -> object:
-    """Return the absolute path. A doubtful path stays unchanged, because the loader must see it to warn."""
-    is_plain = value and isinstance(value, str | os.PathLike) and not path_doubt(value)
-    return absolute_path(value) if is_plain else value
+    return path_setting(value) if value and isinstance(value, str | os.PathLike) else value
 
 
-def path_doubt(given: str | os.PathLike[str]) -> str:
-    return read_path(os.fsdecode(given), is_written=True)[1]
+def path_setting(given: str | os.PathLike[str]) -> str:
+    """Return the absolute path. One with `~` or with a fault stays as it is, because the loader has rules for these."""
+    text = os.fsdecode(given)
+    return text if text.startswith("~") or path_fault(text) else forced(str(absolute_path(text)))
 
 
 def absolute_path(given: str | os.PathLike[str]) -> Path:
     """Return the path that *given* means in the present working directory."""
-    return Path(read_path(os.fsdecode(given), is_written=True)[0]).absolute()
+    return Path(read_path(os.fsdecode(given), is_written=True)).absolute()
 
 
 def actor_classes(entries: Any) -> list[type | None]:

@@ -1,57 +1,46 @@
 """The checks of a start that change nothing.
 
-`actcd check-config` and a running member both call `check_file`, so they agree on whether a start would succeed. The
-checks open no port and take no lock, because the running member holds them.
+`actcd check-config` makes them, also for a running member (fresh_check.py). They open no port and take no lock, because
+the running member holds them.
 """
 
 from __future__ import annotations
 
 import os
+from pathlib import Path
 from random import SystemRandom
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import structlog
 
 from actcd.config.auth import parse_token_options
-from actcd.config.errors import ConfigError
-from actcd.config.load import load_file
+from actcd.config.schema import NO_PASSWORD_FILE
 from actcd.config.tls import clients_side, peers_side
 from actcd.config.validation import NOT_FILES, validate_bootstrap
+from actcd.core.apply.auth import ENABLED_KEY
+from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.seats.survey import names
-from actcd.core.secret import without_secrets
 from actcd.daemon.bootstrap.datadir import Content, DataDirectoryError, identify
+from actcd.daemon.bootstrap.diverged import expect_not_diverged
 from actcd.daemon.bootstrap.errors import BootstrapError
-from actcd.daemon.bootstrap.root_password import read_root_password
+from actcd.daemon.bootstrap.own_data import expect_own_data
+from actcd.daemon.bootstrap.root_password import STAYS_OPEN, read_root_password
 from actcd.daemon.listeners.peer_dialer import proxies_of
 from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE, resolve
 from actcd.daemon.process.tracing import NoTracing, start_tracing
 from actcd.daemon.tls.load import check_files, tls_files
-from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
 from actcd.daemon.wiring.token_provider import new_token_provider
-from actcd.inputs.files import is_pipe
+from actcd.files.filesystem import DISK
+from actcd.inputs.files import is_stream
 from actcd.net.tls.context import TlsConfigurationError
 from actcd.services.tokens.provider import JwtKeyError
+from actcd.storage.live_rows import read_live_rows
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from actcd.config.load import Loaded, SystemInfo
+    from actcd.config.load import Loaded
     from actcd.config.schema import Config
-    from actcd.daemon.wiring.extension_loader import Extension
-
-_INHERITED: Final = ("/dev/stdin", "/dev/tty", "/dev/fd/", "/proc/self/fd/")
-
-
-class Checked(NamedTuple):
-    """The result of checking a configuration file. A start fails with either kind of fault."""
-
-    loaded: Loaded | None
-    """None if the file is invalid."""
-    extensions: Sequence[Extension] = ()
-    refusals: tuple[str, ...] = ()
-    """Faults of the file and its extensions. A running member keeps its old settings."""
-    start_faults: tuple[str, ...] = ()
-    """Faults that concern only a start, such as a missing certificate. A running member still applies the file."""
 
 
 class _Resource(NamedTuple):
@@ -61,32 +50,12 @@ class _Resource(NamedTuple):
     paths: Sequence[str] = ()
 
 
-def check_file(path: str, machine: SystemInfo, running: Sequence[Extension] = ()) -> Checked:
-    """Check the file at *path*, and the files that its settings name. Unchanged extensions are taken from *running*.
-
-    The faults go to terminals, other members and systemd, so their secrets are removed here.
-    """
-    loaded, extensions, *faults = _check_file(path, machine, running)
-    return Checked(loaded, extensions, *(tuple(map(without_secrets, kind)) for kind in faults))
-
-
-def _check_file(path: str, machine: SystemInfo, running: Sequence[Extension]) -> Checked:
-    try:
-        loaded = load_file(path, machine)
-    except ConfigError as refused:
-        return Checked(None, refusals=tuple(map(str, refused.faults)))
+def start_faults(loaded: Loaded) -> list[str]:
+    """Return the faults of the data directory, and of the files that the settings name."""
     config = loaded.config
-    faults = (seat_fault(config), *_data_faults(config), *resource_faults(config), *_log_faults(config))
-    checked = Checked(loaded, start_faults=tuple(filter(None, faults)))
-    try:
-        return checked._replace(extensions=find_extensions(config.own.extensions, running))
-    except ExtensionLoadError as refused:
-        return checked._replace(refusals=(str(refused),))
-
-
-def file_stamps(config: Config) -> list[object]:
-    """Return a value that changes with the files that *config* names. It costs much less than `check_file`."""
-    return [*(_stamp(path) for each in _resources(config) for path in each.paths), *_log_faults(config)]
+    return list(
+        filter(None, (seat_fault(config), *_data_faults(loaded), *resource_faults(config), *_log_faults(config)))
+    )
 
 
 def seat_fault(config: Config) -> str:
@@ -104,7 +73,7 @@ def seat_fault(config: Config) -> str:
 def resource_faults(config: Config) -> Iterator[str]:
     """Yield the faults of the certificates, password, keys, variables and packages that the settings refer to."""
     for load, paths in _resources(config):
-        if any(map(_is_stream, paths)):
+        if any(map(is_stream, paths)):
             continue  # reading would block, or take the content that a start needs
         try:
             load()
@@ -131,13 +100,29 @@ def _try_tracing(config: Config) -> None:
         end()
 
 
-def _data_faults(config: Config) -> Iterator[str]:
+def _data_faults(loaded: Loaded) -> Iterator[str]:
+    config = loaded.config
+    member = Path(config.member.data_dir, "member")
     try:
-        founds = identify(config.member.data_dir, config.member.wal_dir).content in {Content.EMPTY, Content.OTHER}
-        if founds and config.own.proxy == "off":  # a proxy does not belong to a cluster
+        content = identify(config.member.data_dir, config.member.wal_dir).content
+        if config.own.proxy != "off":  # a proxy does not belong to a cluster
+            return
+        expect_own_data(loaded)
+        if content in {Content.EMPTY, Content.OTHER}:
             yield from map(str, validate_bootstrap(config, resolve))
-    except DataDirectoryError as refused:
+        if not config.seats.members and not config.unsafe.force_new_cluster:  # a seat with a mark waits in its lobby
+            expect_not_diverged(member, DISK)
+        if config.own.initial_root_password_file == NO_PASSWORD_FILE and _stays_open(config, member / "db"):
+            yield STAYS_OPEN
+    except (DataDirectoryError, BootstrapError, OSError) as refused:
         yield str(refused)
+
+
+def _stays_open(config: Config, store: Path) -> bool:
+    """Whether authentication is off. A member without data that joins a cluster learns that only from the others."""
+    if store.exists():
+        return read_live_rows(store, Bucket.AUTH.prefix).get(ENABLED_KEY) != b"\x01"
+    return bool(config.seats.members) or config.clustering.initial_cluster_state != "existing"
 
 
 def _log_faults(config: Config) -> Iterator[str]:
@@ -154,20 +139,3 @@ def _log_faults(config: Config) -> Iterator[str]:
                 yield f"log-outputs: the folder of {output} does not exist"
         elif "\0" in output or (is_members_user and not os.access(output if exists(output) else folder, os.W_OK)):
             yield f"log-outputs: {output} cannot be written"
-
-
-def _status(path: str) -> os.stat_result | None:
-    try:
-        return os.stat(path)  # noqa: PTH116 - Path takes an empty text for the current folder
-    except (OSError, ValueError):
-        return None
-
-
-def _stamp(path: str) -> object:
-    found = None if _is_stream(path) else _status(path)  # a stream's times change with its traffic
-    return found and (found.st_ino, found.st_size, found.st_ctime_ns)
-
-
-def _is_stream(path: str) -> bool:
-    """Whether *path* can be read only once: a pipe, a terminal, or a descriptor that the process has inherited."""
-    return path.startswith(_INHERITED) or is_pipe(path)

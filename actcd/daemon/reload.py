@@ -3,27 +3,36 @@
 It compares the file's text, not its times or its inode, so the way in which the file was replaced does not matter: by a
 rename, by another target of a link (Kubernetes' ConfigMap), or in place.  A text counts once two readings in a row
 agree, because a writer may not have finished.  The same holds for a certificate and its key.
+
+The actor applies what this process can load. Whether a start would succeed is decided only by `check-config`, in a new
+process: this one has imported its modules long ago.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple, final
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, final
 
 from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
+from actcd.config.errors import ConfigError
+from actcd.config.load import load_file
 from actcd.config.reload import reload
 from actcd.core.metrics import Sample
 from actcd.core.printable import shortened
 from actcd.core.secret import without_secrets
+from actcd.daemon.fresh_check import FreshCheck, Launch
 from actcd.daemon.logging.logger import write_notes
-from actcd.daemon.preflight import check_file, file_stamps
-from actcd.daemon.wiring.extension_loader import are_same, notes_of
+from actcd.daemon.process.system import THIS_MACHINE
+from actcd.daemon.stamps import module_files, named_files, stamps
+from actcd.daemon.wiring.extension_loader import ExtensionLoadError, are_same, find_extensions, notes_of
 from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
-    from pathlib import Path
 
     import structlog
 
@@ -33,30 +42,67 @@ if TYPE_CHECKING:
 
 POLL_INTERVAL_S: Final = 0.5
 NOTICED_WITHIN_S: Final = 3 * POLL_INTERVAL_S
-"""Time until a changed file shows in the seat's report: two readings, and the check."""
+"""Time until a changed file shows in the seat's report, at least as being checked: two readings, and the load."""
 RETRY_POLLS: Final = 4
 """A faulty file is loaded again after this many readings, because a secret or a module may have arrived."""
+RECHECK_POLLS: Final = 60
+"""The same for the check, which costs a process. It is also the time for a check, whose imports may hang."""
 REFUSAL_CHARACTERS_MAX: Final = 500
 """The longest cause of a refusal that a seat's report quotes. The log has all of it."""
 
 
-class ConfigFile(NamedTuple):
-    """The file of a member, and its content at the start."""
+class Check(Protocol):
+    """A run of the checker. See FreshCheck."""
 
-    path: str
-    loaded: Loaded
-    machine: SystemInfo
-    extensions: Sequence[Extension] = ()
+    def result(self) -> str | None:
+        """Return why a start would fail; empty if it would not, and None while the check runs."""
+
+    def cancel(self) -> None:
+        """End the run."""
 
 
-class _Reading(NamedTuple):
-    text: str
-    fault: str
-    """Why there is no text."""
-    named_files: Sequence[Mapping[Path, bytes | None]]
+class Reading(NamedTuple):
+    """The state of the files that a start reads."""
+
+    text: str | None
+    """None if the file cannot be read."""
+    option_files: Sequence[Mapping[Path, bytes | None]]
     """The files of each extension."""
     stamps: Sequence[object]
-    """Stamps of the files that the other settings name."""
+
+
+class ConfigFile(NamedTuple):
+    """The files of a member, and their content at the start."""
+
+    path: str
+    """Empty for a member with flags and variables. Only the files that these name are followed."""
+    loaded: Loaded
+    machine: SystemInfo
+    check: Callable[[], Check]
+    extensions: Sequence[Extension] = ()
+    modules: Sequence[str] = ()
+    at_start: Reading | None = None
+    """Needs no check, because the member has started with it."""
+
+    def read(self) -> Reading:
+        text = None
+        with suppress(OSError, ValueError):
+            text = self.machine.read_text(self.path) if self.path else ""
+        return Reading(
+            text, [each.current_files() for each in self.extensions], stamps(self.loaded.config, self.modules)
+        )
+
+
+def followed_file(path: str, loaded: Loaded, arguments: Sequence[str]) -> ConfigFile | None:
+    """Import the extensions, and return the member's files; None if none can change. Raises ExtensionLoadError."""
+    config = loaded.config
+    if not (Path(path).is_file() if path else config.seats.members or named_files(config)):
+        return None  # a pipe can be read only once
+    working_dir = THIS_MACHINE.working_dir()  # an extension may change it
+    machine = THIS_MACHINE._replace(host_name=lambda: config.member.name, working_dir=lambda: working_dir)
+    check = partial(FreshCheck, Launch.of_this_process(arguments, path, working_dir))
+    file = ConfigFile(path, loaded, machine, check, find_extensions(config.own.extensions), module_files(config))
+    return file._replace(at_start=file.read())
 
 
 class RefusalGauge:
@@ -84,7 +130,8 @@ class ReloadNow(NamedTuple):
 class ReloadActor(NodeActor[PollFile | ReloadNow]):
     """Follows the configuration file, on a thread of its own.
 
-    Owns: the configuration in effect. Tells: the actors that handle ConfigUpdate. Fails when: never.
+    Owns: the configuration in effect, and the checker's process. Tells: the actors that handle ConfigUpdate.
+    Fails when: never.
     """
 
     def __init__(
@@ -97,21 +144,34 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
         super().__init__(dispatcher)
-        self._path, (self._config, self._notes), self._machine, self._extensions = file
+        self._file = file
+        """With the settings of the next start, as far as they are known, and the running extensions."""
+        self._config = file.loaded.config
         self._observers = observers
         self._later = later
         self._logger = logger
-        self._seen: _Reading | None = None
-        self._handled: _Reading | None = None
-        self._newest = self._config
-        """The configuration of the next start, as far as it is known."""
-        self._refusal = ""
+        self._published = ConfigUpdate(self._config, file.extensions)
+        self._seen: Reading | None = None
+        self._handled: Reading | None = None
+        self._load_fault = ""
+        """Why this process cannot use the file."""
         self._start_fault = ""
-        self._polls_count = 0
+        self._logged = ("", "")
+        """The two faults at the end of the last check."""
+        self._check: Check | None = None
+        self._is_checking = False
+        """Whether the last check is out of date. A repetition for the same files leaves it False."""
+        self._polls_count = self._checked_at = 0
 
     def setup(self) -> None:
         """Start to poll."""
         self._later(POLL_INTERVAL_S, Delivery(self.actor_ref, PollFile()))
+
+    def teardown(self) -> None:
+        """End a running check."""
+        if self._check is not None:
+            self._check.cancel()
+            self._check = None
 
     @override
     def handle(self, message: PollFile | ReloadNow) -> None:
@@ -120,72 +180,101 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
             self._poll(is_asked=is_asked)
         except Exception as error:  # noqa: BLE001 - the member needs no result of the check, and could not start again
             self._handled = self._seen
-            reason = f"its check has failed: {type(error).__name__}: {error}"  # its repr may contain a whole file
-            self._refuse(without_secrets(reason), is_asked=is_asked, exc_info=error)
+            self.teardown()
+            self._conclude(f"its check has failed: {type(error).__name__}: {error}")  # its repr may contain a file
+        self._publish()
         if not is_asked:
             self.setup()
 
     def _poll(self, *, is_asked: bool) -> None:
-        named_files = [each.current_files() for each in self._extensions]
-        before, self._seen = self._seen, _Reading(*self._read(), named_files, file_stamps(self._newest))
+        before, self._seen = self._seen, self._file.read()
         self._polls_count += 1
-        is_faulty = self._refusal or self._start_fault
-        is_due = self._seen != self._handled or (is_faulty and self._polls_count % RETRY_POLLS == 0)
-        if is_asked or (is_due and before == self._seen):
-            self._load(self._seen.text, self._seen.fault, is_asked=is_asked)
-            in_effect = self._seen._replace(named_files=[each.files for each in self._extensions])
-            self._handled = self._seen if self._refusal else in_effect
+        is_settled, config, load_fault = before == self._seen, self._file.loaded.config, self._load_fault
+        if is_asked or (is_settled and self._seen != self._handled):
+            is_known = self._handled is None and self._seen == self._file.at_start and not is_asked
+            self._handled, self._logged = self._seen, ("", "") if is_asked else self._logged
+            self._load(self._seen.text, is_asked=is_asked)
+            if not is_known or self._load_fault or self._is_checking or self._file.loaded.config != config:
+                self._check_changes(self._seen.text)
+        elif is_settled and load_fault and self._polls_count % RETRY_POLLS == 0:
+            self._load(self._seen.text, is_asked=False)
+            if not self._load_fault:
+                self._check_changes(self._seen.text)
+        self._follow_check()
 
-    def _read(self) -> tuple[str, str]:
-        try:
-            text = self._machine.read_text(self._path)
-        except OSError as error:
-            return "", (error.strerror or str(error)).lower()
-        except ValueError as error:
-            return "", f"the file is not UTF-8 text: {error}"
-        # An editor on a full disk leaves an empty file, which must not remove every limit.
-        return text, "" if text.strip() else "the file is empty"
+    def _check_changes(self, text: str | None) -> None:
+        reading = self._file.read()._replace(text=text)  # the new settings may name other files
+        if not self._load_fault:
+            reading = reading._replace(option_files=[each.files for each in self._file.extensions])
+        self._handled, self._seen, self._is_checking = reading, reading, True
+        self._begin_check()
 
-    def _load(self, text: str, fault: str, *, is_asked: bool) -> None:
-        checked = check_file(self._path, self._machine._replace(read_text=lambda _path: text), self._extensions)
-        fault = "; ".join(checked.refusals) or fault
-        if fault or checked.loaded is None:
-            self._refuse(fault, is_asked=is_asked)
+    def _follow_check(self) -> None:
+        is_late = self._polls_count - self._checked_at >= RECHECK_POLLS
+        if self._check is None:
+            if is_late and (self._load_fault or self._start_fault):
+                self._begin_check()
+        elif (fault := self._check.result()) is not None:
+            self._check = None
+            self._conclude(fault)
+        elif is_late:
+            self.teardown()
+            self._conclude(f"check-config has not ended within {RECHECK_POLLS * POLL_INTERVAL_S:.0f} s")
+
+    def _load(self, text: str | None, *, is_asked: bool) -> None:
+        file = self._file
+        if not file.path:
             return
-        is_news, self._refusal = is_asked or bool(self._refusal), ""
-        start_fault = "; ".join(checked.start_faults)
-        has_fault_changed, self._start_fault = start_fault != self._start_fault, start_fault
-        changed = self._adopt(checked.loaded, checked.extensions, is_news=is_news)
-        if changed or is_news or has_fault_changed:
-            self._publish()
-        if changed or is_news or (has_fault_changed and not start_fault):
-            self._logger.info("reloaded the configuration file", path=self._path, changed=list(changed))
-        if start_fault and (is_news or has_fault_changed):
-            self._logger.warning("this member could not start again", path=self._path, error=start_fault)
-
-    def _refuse(self, fault: str, *, is_asked: bool, **more: object) -> None:
-        is_news, self._refusal, self._start_fault = is_asked or fault != self._refusal, fault, ""
-        if is_news:
-            self._logger.error(
-                "the configuration file is refused; the old values stay", path=self._path, error=fault, **more
+        try:
+            loaded = load_file(
+                file.path, file.machine if text is None else file.machine._replace(read_text=lambda _: text)
             )
-            self._publish()
-
-    def _adopt(self, loaded: Loaded, extensions: Sequence[Extension], *, is_news: bool) -> Sequence[str]:
-        """Take over the settings that a running member can change. Return the keys of those that have changed."""
-        known = (*self._notes, *notes_of(self._extensions))
+            extensions = find_extensions(loaded.config.own.extensions, file.extensions)
+        except (ConfigError, ExtensionLoadError) as refused:
+            self._load_fault = without_secrets(str(refused))
+            return
+        is_news, self._load_fault = is_asked or bool(self._load_fault), ""
+        known = (*file.loaded.notes, *notes_of(file.extensions))
         write_notes(self._logger, [note for note in (*loaded.notes, *notes_of(extensions)) if note not in known])
-        self._config, changed, need_restart = reload(self._config, loaded.config, self._machine.working_dir())
-        if "extensions" not in changed and not are_same(extensions, self._extensions):
+        self._config, changed, need_restart = reload(self._config, loaded.config, file.machine.working_dir())
+        if "extensions" not in changed and not are_same(extensions, file.extensions):
             changed += ("extensions",)
-        self._notes, self._extensions = loaded.notes, extensions
-        if need_restart and (is_news or loaded.config != self._newest):
+        if need_restart and (is_news or loaded.config != file.loaded.config):
             self._logger.warning("changed settings take effect at the next start", keys=list(need_restart))
-        self._newest = loaded.config
-        return changed
+        modules = module_files(loaded.config) if "extensions" in changed else file.modules
+        self._file = file._replace(loaded=loaded, extensions=extensions, modules=modules)
+        if changed or is_news:
+            self._is_checking = True
+            self._publish()
+            self._logger.info("reloaded the configuration file", path=file.path, changed=list(changed))
+
+    def _begin_check(self) -> None:
+        self.teardown()
+        self._checked_at = self._polls_count
+        self._check = self._file.check()
+
+    def _conclude(self, fault: str) -> None:
+        """Take the result of a check, and log it unless it is known."""
+        self._start_fault, self._is_checking, self._checked_at = without_secrets(fault), False, self._polls_count
+        faults, path = (self._load_fault, self._start_fault), self._file.path
+        if faults == self._logged:
+            return
+        if all(faults):
+            self._logger.error("the configuration file is refused; the old values stay", path=path, error=faults[1])
+        elif self._load_fault:  # the file is meant for modules that this process has not imported
+            self._logger.warning("changed settings take effect at the next start", reason=self._load_fault)
+        elif self._start_fault:
+            self._logger.warning("this member could not start again", path=path, error=self._start_fault)
+        elif self._logged[1]:
+            self._logger.info("this member could start again", path=path)
+        self._logged = faults
 
     def _publish(self) -> None:
-        fault = shortened(self._refusal or self._start_fault, REFUSAL_CHARACTERS_MAX)
-        update = ConfigUpdate(self._config, self._extensions, fault)
-        for observer in self._observers:
-            observer.tell(update)
+        old, extensions = self._published, self._file.extensions
+        new = ConfigUpdate(
+            self._config, extensions, shortened(self._start_fault, REFUSAL_CHARACTERS_MAX), self._is_checking
+        )
+        if new._replace(extensions=()) != old._replace(extensions=()) or not are_same(extensions, old.extensions):
+            self._published = new
+            for observer in self._observers:
+                observer.tell(new)

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Annotated, Final, NamedTuple, final
 
 from pykka import ActorDeadError
 
-from actcd.actors.extensions.option_files import options_working_dir, warn_of_option
+from actcd.actors.extensions.option_files import options_working_dir
 from actcd.archive.buckets.places import read_place
 from actcd.archive.errors import ArchiveError
 from actcd.archive.format.encryption import Recipients
@@ -97,8 +97,6 @@ class ArchiveOptions:
     """By how much `restore_on_start` raises the revision, for clients that may have seen later ones."""
     start_anew: bool = False
     """Whether a member without data may found an empty cluster although the archive has data."""
-    warning = ""
-    """Not an option: what is doubtful about `to` as it was given."""
 
     @property
     def policy(self) -> Policy:
@@ -113,9 +111,7 @@ class ArchiveOptions:
             place = read_place(self.to)
         except ArchiveError as error:
             raise ValueError(f"to: {error}") from error
-        vars(self).update(to=place.resolved(options_working_dir()), warning=place.warning)
-        if place.warning:
-            warn_of_option(f"the option to: {place.warning}")
+        vars(self).update(to=place.resolved(options_working_dir()))
         if self.every_s <= 0 or self.base_every_s <= 0:
             raise ValueError("every-s and base-every-s must be more than 0")
         if not all(each >= 0 for each in (*self.policy, self.restore_bump_revision)):  # also refuses NaN
@@ -172,8 +168,6 @@ class ArchiveActor(ExtensionActor):
         """The node's token of each stream, by the process' token."""
         self._outbox: list[NamedTuple] = []
         self._failure_count = 0
-        if self._options.warning:
-            self.node.logger.warning("the place of the archive needs a correction", reason=self._options.warning)
         if self._options.work_dir:
             with suppress(OSError):  # only bases need it, and each failed one is reported
                 make_folder(Path(self._options.work_dir), None)

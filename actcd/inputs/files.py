@@ -92,5 +92,10 @@ def is_pipe(path: StrPath) -> bool:
         return False
 
 
+def is_stream(path: str) -> bool:
+    """Whether *path* can be read only once: a pipe, a terminal, or a descriptor that the process has inherited."""
+    return path.startswith(("/dev/stdin", "/dev/tty", "/dev/fd/", "/proc/self/fd/")) or is_pipe(path)
+
+
 def _too_large(name: StrPath, bytes_max: int) -> OSError:
     return OSError(errno.EFBIG, f"File too large: the limit is {bytes_max:,} bytes", os.fspath(name))

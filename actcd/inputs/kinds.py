@@ -1,19 +1,17 @@
 """The kinds of input, and the reader of each.
 
-A reader gets a value that is already parsed. It returns what the value means, and why that may not be what its author
-meant. Such a doubt is a warning and never a refusal, because a running service may depend on the value.
+A reader gets a value that is already parsed, and returns what it means. It refuses a value only if that would silently
+cost data or protection.
 """
 
 from __future__ import annotations
 
 import math
 from enum import Enum
-from typing import Any, Final
+from typing import Any
 
-from actcd.inputs.paths import read_path
-from actcd.inputs.slips import prefix_doubt
-
-PERIOD_S_MIN: Final = 0.001
+from actcd.inputs.pasted import prefix_fault
+from actcd.inputs.paths import exists, has_files, path_fault, read_path
 
 
 class Input(Enum):
@@ -23,6 +21,8 @@ class Input(Enum):
     """Taken as it is, or checked by a parser of its own: a key, a name, an address, a choice."""
     WRITTEN_PATH = "folder or file to write"
     READ_PATH = "folder or file to read"
+    DATA_PATH = "folder with a member's data"
+    """Like WRITTEN_PATH, but a folder that has files stays in use under any name."""
     PLACE = "folder or bucket"
     """Of an archive. `actcd/archive/buckets/places.py` reads it."""
     PASSWORD = "password"  # noqa: S105 - the name of a kind
@@ -34,23 +34,27 @@ class Input(Enum):
     """Its parser checks the range."""
 
 
-def read_input(kind: Input, value: Any, working_dir: str = "") -> tuple[Any, str]:
-    """Return what *value* means, and the doubt about it, which is empty if there is none.
+class BadInput(ValueError):
+    """A value is refused. The text has the cause and the way out, but not the value, which may be a secret."""
+
+
+def read_input(kind: Input, value: Any, working_dir: str = "") -> Any:
+    """Return what *value* means. Raises BadInput.
 
     Relative paths are resolved in *working_dir*, if that is given.
     """
+    meant, fault = value, ""
     match kind:
-        case Input.WRITTEN_PATH | Input.READ_PATH:
-            return read_path(value, working_dir, is_written=kind is Input.WRITTEN_PATH)
+        case Input.WRITTEN_PATH | Input.READ_PATH | Input.DATA_PATH:
+            meant = read_path(value, working_dir, is_written=kind is not Input.READ_PATH)
+            is_in_use = {Input.READ_PATH: exists, Input.DATA_PATH: has_files}.get(kind)
+            fault = path_fault(value, working_dir)
+            if fault and is_in_use is not None and is_in_use(meant):
+                fault = ""
         case Input.PREFIX:
-            return value, prefix_doubt(value)
-        case Input.DURATION:
-            return value, _period_doubt(value)
-        case _:
-            return value, ""
-
-
-def _period_doubt(period_s: float) -> str:
-    if not math.isfinite(period_s):
-        return "it is not a finite number of seconds"
-    return "it is shorter than a millisecond; check its unit" if 0 < period_s < PERIOD_S_MIN else ""
+            fault = prefix_fault(value)
+        case Input.DURATION if isinstance(value, float) and not math.isfinite(value):
+            fault = "it is not a finite number; write the seconds"
+    if fault:
+        raise BadInput(fault)
+    return meant

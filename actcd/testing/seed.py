@@ -27,7 +27,7 @@ Data = Mapping[str, str | bytes] | str | Path
 
 def read_data(data: Data) -> dict[str, str | bytes]:
     """Return the keys and values of *data*.  Raises OSError, ValueError, yaml.YAMLError and TypeError."""
-    found = data if isinstance(data, Mapping) else _parsed(read_path(os.fspath(data), is_written=False)[0]) or {}
+    found = data if isinstance(data, Mapping) else _parsed(read_path(os.fspath(data), is_written=False)) or {}
     if not isinstance(found, Mapping):
         raise TypeError(f"{data} has no keys and values at its top level")
     for key, value in found.items():

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 from actcd.actors.extensions.checks import check_blocking
-from actcd.inputs.slips import prefix_doubt
+from actcd.inputs.pasted import prefix_fault
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -206,6 +206,6 @@ def _prefixes(name: str, given: Any) -> list[bytes]:
     if not all(isinstance(each, str | bytes) for each in prefixes):
         raise DeclarationError(f"the prefixes of a guard must be texts, not {given!r}")
     for each in prefixes:
-        if isinstance(each, str) and (fault := prefix_doubt(each)):
+        if isinstance(each, str) and (fault := prefix_fault(each)):
             raise DeclarationError(f"the guard {name} would miss its keys: {fault}")
     return [each.encode("utf-8", "surrogateescape") if isinstance(each, str) else bytes(each) for each in prefixes]

@@ -3,8 +3,8 @@
 Fields may be str, int, float, bool, Path, a Literal or another dataclass, and lists, tuples, mappings and unions of
 these. Those without a default are required. Keys are the names of the fields, with dashes or underscores.
 
-A field's kind of input is declared as `Annotated[str, Input.PREFIX]`. Without that, it follows from the type Path, or
-from the name `prefix`.
+A field's kind of input is declared as `Annotated[str, Input.PREFIX]`. Without that, a Path is one to write.
+Numbers may be in quotes, as templates write them.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from pathlib import Path
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin, get_type_hints
 
-from actcd.actors.extensions.option_files import options_working_dir, warn_of_option
-from actcd.inputs.kinds import Input, read_input
+from actcd.actors.extensions.option_files import options_working_dir
+from actcd.inputs.kinds import BadInput, Input, read_input
 
 KINDS: Final[Mapping[object, tuple[str, str]]] = {
     str: ("a text", "texts"),
@@ -64,9 +64,11 @@ def read_options(kind: type[Any], given: Mapping[str, object]) -> Any:
         else:
             values[name] = None
             try:
-                values[name] = _read(name, declared.get(name), value, _fitted(hints[name], value))
+                values[name] = _fitted(hints[name], value, declared.get(name))
             except (_Misfit, OverflowError):
                 faults.append(f"the option {key} must be {_described(hints[name])}, not {value!r}")
+            except BadInput as error:
+                faults.append(f"the option {key}: {error}")
             except OptionsError as error:
                 faults.append(f"in the option {key}: {error}")
     for name, each in fields.items():
@@ -87,52 +89,45 @@ def declared_kinds(options: type[Any]) -> dict[str, Input]:
     return {name: each for name, each in extras if isinstance(each, Input)}
 
 
-def _read(name: str, declared: Input | None, given: object, value: object) -> object:
-    """Return *value*, which was fitted from *given*, after the reader of its kind.
-
-    A Path without a declared kind stays relative, because its extension may resolve it elsewhere.
-    """
-    if isinstance(value, list | tuple) and isinstance(given, list):
-        return type(value)(map(partial(_read, name, declared), given, value))
-    kind = declared or _implied_kind(name, value)
-    if kind is None or not isinstance(given, str | int | float):
-        return value
-    meant, doubt = read_input(kind, given, options_working_dir() if declared else "")
-    if doubt:
-        warn_of_option(f"the option {name.replace('_', '-')}: {doubt}")
-    if isinstance(value, Path):
-        return Path(meant)
-    return meant if isinstance(value, str) else value
-
-
-def _implied_kind(name: str, value: object) -> Input | None:
-    if isinstance(value, Path):
-        return Input.WRITTEN_PATH
-    return Input.PREFIX if isinstance(value, str) and name in {"prefix", "prefixes"} else None
-
-
-def _fitted(kind: Any, value: object) -> object:
-    """Return *value* converted to *kind*. Raises _Misfit, or OptionsError for a nested dataclass."""
-    origin, parts = get_origin(kind) or kind, get_args(kind)
+def _fitted(kind: Any, value: object, declared: Input | None = None) -> object:
+    """Return *value* converted to *kind*. Raises _Misfit, BadInput, or OptionsError for a nested dataclass."""
+    origin, parts, fitted = get_origin(kind) or kind, get_args(kind), partial(_fitted, declared=declared)
     if origin in (Union, UnionType):
-        for part in parts:
+        for part in sorted(parts, key=lambda part: isinstance(value, str) and part in (int, float)):
             with suppress(_Misfit):
-                return _fitted(part, value)
+                return fitted(part, value)
     elif origin in LISTS and isinstance(value, list):
         if origin is not tuple or not parts or parts[-1] is ...:
             parts = (parts[:1] or (Any,)) * len(value)
         if len(parts) == len(value):
-            return (tuple if origin is Sequence else origin)(map(_fitted, parts, value))
+            return (tuple if origin is Sequence else origin)(map(fitted, parts, value))
     elif origin in (dict, Mapping) and isinstance(value, dict):
         keys, values = parts or (Any, Any)
-        return {str(key) if keys is str else _fitted(keys, key): _fitted(values, each) for key, each in value.items()}
+        return {str(key) if keys is str else _fitted(keys, key): fitted(values, each) for key, each in value.items()}
     elif dataclasses.is_dataclass(origin) and isinstance(value, dict):
         return read_options(kind, value)
-    elif (kind, type(value)) in ((float, int), (Path, str)):
-        return kind(value)
+    elif kind in (int, float) and type(value) in (kind, int, str):
+        return _read(_number(kind, value), declared)
+    elif kind in (str, Path) and isinstance(value, str):
+        # A Path without a declared kind stays relative, because its extension may resolve it elsewhere.
+        return kind(_read(value, declared) if declared or kind is str else read_input(Input.WRITTEN_PATH, value))
     elif kind in (Any, object, type(value)) or (origin is Literal and value in parts):
         return value
     raise _Misfit
+
+
+def _number(kind: Any, value: object) -> object:
+    try:
+        number = kind(value)
+    except ValueError:
+        raise _Misfit from None
+    if number != number or (isinstance(value, str) and not value.isascii()):  # noqa: PLR0124 - NaN passes every bound
+        raise _Misfit
+    return number
+
+
+def _read(value: object, declared: Input | None) -> Any:
+    return read_input(declared or Input.TEXT, value, options_working_dir())
 
 
 def _described(kind: Any) -> str:

@@ -42,6 +42,8 @@ class ConfigUpdate(NamedTuple):
     """The extensions that were loaded for *config*. Only the daemon reads them."""
     refusal: str = ""
     """Why a start with the present files would fail; empty if it would not."""
+    is_checking: bool = False
+    """Whether files have changed since the check that gave *refusal*."""
 
 
 class Barrier(NamedTuple):

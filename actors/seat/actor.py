@@ -133,7 +133,10 @@ class SeatActor(NodeActor[SeatMessage]):
             case DiskSpaceUpdate():
                 self._own = self._own._replace(is_disk_full=message.refuses_growth)
             case ConfigUpdate():
-                self._own = self._own._replace(file_refusal=message.refusal)
+                refusal = message.refusal or (
+                    "they have changed, and are still being checked" if message.is_checking else ""
+                )
+                self._own = self._own._replace(file_refusal=refusal)
                 seats, old = message.config.seats, self._policy
                 self._follow(seats.members, policy_of(seats, was_rebuilt=old.was_rebuilt, may_restore=old.may_restore))
             case Collect():

@@ -12,7 +12,6 @@ import structlog
 
 from actcd.actors.extensions.api import ExtensionActor
 from actcd.actors.extensions.options import OptionsError, read_options
-from actcd.cli.commands.arguments import CheckConfig, check_config
 from actcd.config.errors import BadValue
 from actcd.config.extensions import ExtensionEntry, read_extensions
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules
@@ -26,6 +25,7 @@ from actcd.services.interceptors.auth import certified_name
 from actcd.services.interceptors.slow_requests import SlowRequest, SlowRequests
 from tests.support.fake_node import FakeNode
 from tests.support.fakes import FakeCall, FakeClock, FakeStream
+from tests.unit.config.refusals import checked
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -239,7 +239,7 @@ def test_check_config_finds_extensions_that_cannot_be_used(tmp_path: Any) -> Non
     """check-config reports the errors that a start would have."""
     path = tmp_path / "config.yaml"
     path.write_text(f"data-dir: {tmp_path}/data\nextensions: [{{actor: '{MODULE}:Absent'}}]\n")
-    report = check_config(CheckConfig(str(path)))
+    report = checked(path)
     assert report.exit_code == 1
     assert f"error: extension 1 ({MODULE}:Absent): {MODULE} has no class Absent" in report.lines
 

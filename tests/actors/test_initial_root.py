@@ -2,6 +2,8 @@
 
 from concurrent.futures import Future
 
+import pytest
+
 from actcd.actors.initial_root import InitialRootActor
 from actcd.actors.messages.common import SoftState, Tick
 from actcd.actors.messages.raft import Propose
@@ -16,16 +18,18 @@ from tests.support.fakes import FakeMailbox
 
 FOLLOWS = SoftState(Term(2), MemberId(9), is_leader=False)
 OFF, ON = (AuthStatusResponse(enabled=enabled).SerializeToString() for enabled in (False, True))
+STAYS_OPEN = RuntimeError("it stays open")
 QUESTION = ["auth_status"]
 ENABLING = ["auth_role_add", "auth_user_add", "auth_user_grant_role", "auth_enable", *QUESTION]
 
 
 class Start:
-    def __init__(self):
+    def __init__(self, password_hash="aGFzaA=="):
         self.dispatcher, self.raft, self.secured = TestDispatcher(), FakeMailbox(), Future()
         self.actor = self.dispatcher.spawn(
             InitialRootActor,
-            password_hash="aGFzaA==",
+            password_hash=password_hash,
+            without_password=STAYS_OPEN,
             request_ids=RequestIds(MemberId(1), 1, 1),
             retry_s=7.0,
             apply=FakeMailbox(),
@@ -50,6 +54,14 @@ class Start:
             ]
             for message in self.raft.of(Propose)
         ]
+
+
+@pytest.mark.parametrize(("status", "error"), [(ON, None), (OFF, STAYS_OPEN)], ids=["on", "off"])
+def test_without_a_password_authentication_must_be_on(status, error):
+    start = Start(password_hash="")
+    start.tell(FOLLOWS)
+    start.answer(status)
+    assert (start.secured.exception(0), start.batches()) == (error, [QUESTION])
 
 
 def test_nothing_is_changed_if_authentication_is_on():

@@ -9,22 +9,42 @@ from unittest.mock import Mock
 import pytest
 
 from actcd.actors.messages.seat import Waiting
-from actcd.cli.commands.arguments import CheckConfig, check_config
 from actcd.config.load import load_file
 from actcd.daemon import unit_status
 from actcd.daemon.process.system import THIS_MACHINE
-from actcd.daemon.reload import POLL_INTERVAL_S, ConfigFile, ReloadActor, ReloadNow
+from actcd.daemon.reload import POLL_INTERVAL_S, RECHECK_POLLS, ReloadActor, ReloadNow, followed_file
 from actcd.extension import ExtensionActor, read_option_file
 from actcd.services.tokens import jwt
 from tests.actors.dispatcher import TestDispatcher
 from tests.support.fakes import FakeMailbox
 from tests.support.pki import Authority
+from tests.unit.config.refusals import checked
 
 FIRST = "name: one\ndata-dir: data\n"
 REFUSED = "the configuration file is refused; the old values stay"
 TLS = "listen-peer-urls: https://localhost:2380\n"
 CANNOT_START = "this member could not start again"
+REAL = object()
+CAN_START = "this member could start again"
 NEEDS_RESTART = "changed settings take effect at the next start"
+
+
+class CheckHere:
+    """Like FreshCheck, but in this process. tests/e2e/extensions/test_new_code.py has the real one."""
+
+    def __init__(self, followed):
+        self._followed, self.is_cancelled = followed, False
+        followed.checks.append(self)
+
+    def result(self):
+        return (
+            "; ".join(errors_of_check_config(self._followed))
+            if self._followed.verdict is REAL
+            else self._followed.verdict
+        )
+
+    def cancel(self):
+        self.is_cancelled = True
 
 
 class Followed:
@@ -35,9 +55,11 @@ class Followed:
         self.swap_link(FIRST)
         self.path.symlink_to("..data/actcd.yaml")
         self.dispatcher, self.observer = TestDispatcher(), FakeMailbox()
+        self.checks, self.verdict = [], REAL
+        self.file = followed_file(str(self.path), load_file(str(self.path), THIS_MACHINE), [])
         self.actor = self.dispatcher.spawn(
             ReloadActor,
-            file=ConfigFile(str(self.path), load_file(str(self.path), THIS_MACHINE), THIS_MACHINE),
+            file=self.file._replace(check=lambda: CheckHere(self)),
             observers=[self.observer],
             later=self.dispatcher.later,
             logger=self.dispatcher.logger,
@@ -60,6 +82,10 @@ class Followed:
     def save_on_windows(self, text):
         self.path.write_bytes(text.replace("\n", "\r\n").encode("utf-16"))
 
+    def updates(self):
+        """Return the updates since the last call, without those that only announce a check."""
+        return [each for each in self.observer.take() if not each.is_checking]
+
     def poll(self, count=3):
         """Return the lines that are logged during *count* readings."""
         self.dispatcher.log.entries.clear()
@@ -72,7 +98,7 @@ class Followed:
 @pytest.fixture
 def file(tmp_path):
     followed = Followed(tmp_path)
-    assert followed.poll() == []
+    assert (followed.poll(), followed.checks) == ([], []), "the files of the start need no check"
     return followed
 
 
@@ -80,13 +106,13 @@ def file(tmp_path):
 def test_a_setting_that_needs_a_restart_is_logged_once(file, save):
     save(file, FIRST + "snapshot-count: 5\n")
     assert [(line["event"], line["keys"]) for line in file.poll(6)] == [(NEEDS_RESTART, ["snapshot-count"])]
-    assert file.observer.take() == []
+    assert file.updates() == []
 
 
 def test_observers_get_new_limits_and_the_other_settings_of_the_start(file):
     file.rename(FIRST + "snapshot-count: 5\nlimits: [{prefix: a, keys: 1}]\n")
     file.poll(6)
-    (update,) = file.observer.take()
+    (update,) = file.updates()
     assert (update.config.member.snapshot_count, update.config.own.limits[0].name) == (10_000, "prefix a")
 
 
@@ -119,11 +145,11 @@ def test_a_bad_file_is_logged_once_with_its_cause(file, content, error):
     (line,) = file.poll(6)
     assert line["event"] == REFUSED
     assert error in line["error"]
-    (refused,) = file.observer.take()
+    (refused,) = file.updates()
     assert error in refused.refusal
     file.overwrite(FIRST)
     file.poll()
-    assert file.observer.take() == [refused._replace(refusal="")]
+    assert file.updates() == [refused._replace(refusal="")]
 
 
 class Reader(ExtensionActor):
@@ -139,20 +165,20 @@ def test_a_named_file_may_arrive_late_and_change_and_only_its_entry_is_loaded_ag
     def after(text):
         (file.folder / "late").write_text(text)
         file.poll(8)
-        (update,) = file.observer.take()
+        (update,) = file.updates()
         return update
 
     (file.folder / "early").write_text("0")
     entries = [{"actor": f"{__name__}:Reader", "options": {"file": str(file.folder / it)}} for it in ("early", "late")]
     file.rename(f"{FIRST}extensions: {entries}")
     assert [line["event"] for line in file.poll(12)] == [REFUSED]
-    assert "late: No such file" in file.observer.take()[0].refusal
+    assert "late: No such file" in file.updates()[0].refusal
     updates = [after(text) for text in ("1", "2", "two", "3")]
     assert [(it.extensions[1].options.number, bool(it.refusal)) for it in updates] == [(1, 0), (2, 0), (2, 1), (3, 0)]
     assert updates[0].extensions[0] is updates[-1].extensions[0]
     (file.folder / "late").unlink()
     file.poll(8)
-    assert "late: No such file" in file.observer.take()[0].refusal
+    assert "late: No such file" in file.updates()[0].refusal
 
 
 def test_a_module_is_found_beside_the_file_even_if_it_arrives_late(file, monkeypatch):
@@ -162,7 +188,7 @@ def test_a_module_is_found_beside_the_file_even_if_it_arrives_late(file, monkeyp
     (file.folder / "beside_the_file.py").write_text("from actcd.extension import *\nclass Mine(ExtensionActor): ...")
     file.poll(4)
     del sys.modules["beside_the_file"]
-    assert [each.name for each in file.observer.take()[-1].extensions] == ["Mine"]
+    assert [each.name for each in file.updates()[-1].extensions] == ["Mine"]
 
 
 def test_a_request_is_answered_at_once_even_without_a_change(file):
@@ -179,7 +205,7 @@ def secured(folder):
 
 
 def errors_of_check_config(file):
-    return [line.removeprefix("error: ") for line in check_config(CheckConfig(str(file.path))).lines if "error" in line]
+    return [line.removeprefix("error: ") for line in checked(file.path).lines if "error" in line]
 
 
 @pytest.mark.parametrize(
@@ -195,13 +221,13 @@ def errors_of_check_config(file):
 def test_a_fault_of_the_next_start_is_reported_as_by_check_config_and_new_limits_still_apply(file, line, cause):
     file.rename(f"{FIRST}{line}\nlimits: [{{prefix: a, keys: 1}}]\n")
     (logged,) = [each["error"] for each in file.poll(12) if each["event"] == CANNOT_START]
-    (update,) = file.observer.take()
+    (update,) = file.updates()
     assert cause in logged
     assert [update.refusal] == [logged] == errors_of_check_config(file)
     assert update.config.own.limits[0].name == "prefix a"
     file.rename(FIRST)
     file.poll()
-    assert file.observer.take()[-1].refusal == ""
+    assert file.updates()[-1].refusal == ""
 
 
 def test_a_certificate_without_its_key_is_a_fault_only_until_the_key_arrives(file):
@@ -210,10 +236,10 @@ def test_a_certificate_without_its_key_is_a_fault_only_until_the_key_arrives(fil
     file.poll(6)
     shutil.copy(second.pem, first.pem)
     file.poll(2)
-    assert str(first.pem) in file.observer.take()[0].refusal
+    assert str(first.pem) in file.updates()[0].refusal
     shutil.copy(second.key, first.key)
     file.poll(2)
-    assert [update.refusal for update in file.observer.take()] == [""]
+    assert [update.refusal for update in file.updates()] == [""]
 
 
 def test_a_certificate_that_is_followed_by_its_key_at_once_is_no_fault(file):
@@ -223,7 +249,7 @@ def test_a_certificate_that_is_followed_by_its_key_at_once_is_no_fault(file):
     shutil.copy(second.pem, first.pem)
     assert file.poll(1) == []
     shutil.copy(second.key, first.key)
-    assert (file.poll(6), file.observer.take()) == ([], [])
+    assert (file.poll(6), file.updates()) == ([], [])
 
 
 def test_a_password_file_that_is_deleted_later_is_a_fault(file):
@@ -233,7 +259,7 @@ def test_a_password_file_that_is_deleted_later_is_a_fault(file):
     password.unlink()
     assert [line["event"] for line in file.poll(12)] == [CANNOT_START]
     password.write_text("sesame")
-    assert [line["event"] for line in file.poll(12)] == ["reloaded the configuration file"]
+    assert [line["event"] for line in file.poll(12)] == [CAN_START]
 
 
 def test_a_password_from_a_pipe_is_not_read_again(file):
@@ -258,7 +284,7 @@ def test_traffic_in_a_named_pipe_does_not_delay_a_reload(file):
         os.mkfifo(pipe)
         os.link(pipe, file.folder / f"kept{_}")  # so that each pipe has another inode
         file.poll(1)
-    assert file.observer.take()[-1].config.own.limits
+    assert file.updates()[-1].config.own.limits
 
 
 @pytest.mark.parametrize("is_members_user", [False, True])
@@ -269,14 +295,14 @@ def test_an_unwritable_log_is_a_fault_only_for_the_members_user(file, monkeypatc
     assert bool(errors_of_check_config(file)) == is_members_user
 
 
-@pytest.mark.parametrize("step", ["check_file", "file_stamps"])
-def test_an_exception_in_the_check_is_a_refusal_for_as_long_as_it_lasts(file, monkeypatch, step):
+@pytest.mark.parametrize("step", ["load_file", "stamps"])
+def test_an_exception_in_the_check_is_a_fault_for_as_long_as_it_lasts(file, monkeypatch, step):
     file.rename(FIRST + "# changed")
     with monkeypatch.context() as patches:
         patches.setattr(f"actcd.daemon.reload.{step}", lambda *_: 1 / 0)
-        assert [line["event"] for line in file.poll(12)] == [REFUSED]
-    file.poll(6)
-    assert [bool(update.refusal) for update in file.observer.take()] == [True, False]
+        assert [line["event"] for line in file.poll(12)] == [CANNOT_START]
+    file.poll(RECHECK_POLLS + 2)
+    assert [bool(update.refusal) for update in file.updates()] == [True, False]
 
 
 def test_a_lasting_fault_parses_an_unchanged_key_once(file, monkeypatch):
@@ -287,6 +313,52 @@ def test_a_lasting_fault_parses_an_unchanged_key_once(file, monkeypatch):
     assert parse.call_count == 1
 
 
+def test_new_limits_apply_at_once_and_the_member_is_not_safe_to_stop_until_the_check_ends(file):
+    file.verdict = None
+    file.rename(FIRST + "limits: [{prefix: a, keys: 1}]")
+    file.poll(10)
+    update = file.observer.take()[-1]
+    assert (len(update.config.own.limits), update.is_checking, len(file.checks)) == (1, True, 1)
+    file.verdict = ""
+    file.poll(1)
+    assert file.observer.take() == [update._replace(is_checking=False)]
+
+
+def test_a_check_is_cancelled_by_a_newer_file_by_its_time_limit_and_by_the_stop(file):
+    file.verdict = None
+    for text in ("# one", "# two"):
+        file.rename(FIRST + text)
+        file.poll(2)
+    assert file.poll(RECHECK_POLLS - 1) == []
+    assert [each.is_cancelled for each in file.checks] == [True, False]
+    assert "has not ended within 30 s" in file.poll(1)[0]["error"]
+    file.poll(RECHECK_POLLS)
+    file.dispatcher.stop(file.actor)
+    assert [each.is_cancelled for each in file.checks] == [True, True, True]
+
+
+def test_a_file_that_only_newer_modules_accept_needs_a_restart_and_does_not_prevent_it(file):
+    file.verdict = ""
+    file.rename(FIRST + "limits: [{prefix: a, keys: 1}]\nengine: of-a-later-release")
+    assert [(line["event"], "engine" in line["reason"]) for line in file.poll(12)] == [(NEEDS_RESTART, True)]
+    assert file.updates() == [], "it has neither a refusal nor new limits"
+
+
+def test_a_change_between_the_start_and_the_first_reading_is_checked(tmp_path):
+    file = Followed(tmp_path)
+    file.verdict = "a module is broken"
+    file.rename(FIRST + "# the same settings")
+    assert [line["event"] for line in file.poll()] == [CANNOT_START]
+
+
+def test_a_lasting_fault_costs_one_check_in_thirty_seconds_and_valid_files_none(file):
+    for text, count in ((FIRST + "engine: none", 3), (FIRST, 1)):
+        file.checks.clear()
+        file.rename(text)
+        file.poll(2 * RECHECK_POLLS + 4)
+        assert len(file.checks) == count
+
+
 def test_systemd_shows_a_wait_and_a_refusal_until_they_end(file, monkeypatch):
     status, sent = unit_status.UnitStatus(), []
     monkeypatch.setattr(unit_status, "notify_status", sent.append)
@@ -294,6 +366,8 @@ def test_systemd_shows_a_wait_and_a_refusal_until_they_end(file, monkeypatch):
     for text in ("", FIRST):
         file.rename(text)
         file.poll()
-        status.tell(*file.observer.take())
+        status.tell(*file.updates())
     status.clear()
-    assert sent == ["waiting for b", "waiting for b; could not start again: the file is empty", "waiting for b", ""]
+    file.rename("")
+    (fault,) = errors_of_check_config(file)
+    assert sent == ["waiting for b", f"waiting for b; could not start again: {fault}", "waiting for b", ""]

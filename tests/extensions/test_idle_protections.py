@@ -70,7 +70,7 @@ def test_guards_that_only_resemble_a_hidden_one_are_accepted():
         ({"encrypt-to": None}, "must be a list"),
         ({"encrypt-to": [""]}, "cannot be read"),
         ({"prune": True, "keep-days": 0}, None),
-        ({"prune": True, "keep-days": float("nan")}, "NaN"),
+        ({"prune": True, "keep-days": float("nan")}, "must be a number"),
     ],
 )
 def test_an_archive_refuses_empty_keys_and_a_retention_that_is_no_number(given, fault):

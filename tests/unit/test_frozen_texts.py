@@ -42,7 +42,8 @@ def test_the_mark_of_a_diverged_member_keeps_its_bytes_and_prevents_the_start(tm
     folder = SeatFolder(tmp_path)
     folder.member.mkdir()
     folder.mark(State.SUPERSEDED, NOTES[Cause.REPLACED])
-    expect_not_diverged(folder.member, PosixFileSystem())
+    with pytest.raises(BootstrapError, match="with the list members again"):
+        expect_not_diverged(folder.member, PosixFileSystem())
     if by_seat:
         folder.mark(State.SUPERSEDED, Cause.DIVERGED.value)
     else:
@@ -51,6 +52,14 @@ def test_the_mark_of_a_diverged_member_keeps_its_bytes_and_prevents_the_start(tm
     assert folder.reason_for(State.SUPERSEDED) == NOTES[Cause.DIVERGED]
     with pytest.raises(BootstrapError, match="keeps this member stopped"):
         expect_not_diverged(folder.member, PosixFileSystem())
+
+
+def test_a_seat_takes_an_empty_mark_for_that_of_diverged_data(tmp_path):
+    """With another cause, it could move the only copy of some writes aside."""
+    folder = SeatFolder(tmp_path)
+    folder.member.mkdir()
+    (folder.member / "superseded").touch()
+    assert folder.reason_for(State.SUPERSEDED) == NOTES[Cause.DIVERGED]
 
 
 def test_a_mark_outlasts_a_second_write_on_a_full_disk_and_a_crash():

@@ -82,7 +82,7 @@ def open_objects(
     environment. *for_service* is that of Folder. With *on_wait*, requests wait for a busy bucket, and report that to
     this function. *pause* may end the wait with an exception. Nothing is read yet. Raises ArchiveError.
     """
-    url, folder, _ = read_place(url)
+    url, folder = read_place(url)
     if folder:
         return Folder(Path(folder).absolute(), url, for_service=for_service)
     scheme = url.partition(":")[0]

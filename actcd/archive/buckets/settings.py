@@ -50,7 +50,7 @@ def private_ca(environment: Mapping[str, str], scheme: str) -> dict[str, str]:
     if not name:
         return {}
     try:
-        text = read_utf8(read_path(environment[name], is_written=False)[0]).decode("ascii", "ignore")
+        text = read_utf8(read_path(environment[name], is_written=False)).decode("ascii", "ignore")
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=text)
     except (ssl.SSLError, ValueError) as error:
         raise ArchiveError(f"{name}: {environment[name]} contains no certificate in PEM format") from error

@@ -78,7 +78,7 @@ def _lines(path: str) -> list[tuple[int, str]]:
     if _SECRET in path.upper():
         raise ArchiveError("expected the path of a file with the secret key, not the key itself")
     try:
-        data = read_utf8(read_path(path, is_written=False)[0])
+        data = read_utf8(read_path(path, is_written=False))
     except OSError as error:
         raise ArchiveError(f"the file of keys {shown_path(path)} cannot be read: {error.strerror}") from error
     lines = (line.strip() for line in data.decode(errors="replace").splitlines())

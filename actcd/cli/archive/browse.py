@@ -38,7 +38,6 @@ from actcd.cli.tools.commands import Command, Word, switch, text_option, write_o
 from actcd.cli.tools.output import put_line, table
 from actcd.client.items import encode
 from actcd.core.sizes import human_size
-from actcd.inputs.kinds import Input
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.rpc_pb2 import RangeResponse, ResponseHeader
 
@@ -56,7 +55,7 @@ _TEXT_OR_JSON = write_out("simple", "json")
 _TABLE_OR_JSON = write_out("table", "json")
 _PREFIX = switch("prefix", "All keys that begin with KEY")
 _VALUES_ONLY = switch("print-value-only", "Print only values (with --write-out=simple)")
-_BELOW = text_option("prefix", "Only keys that begin with this text", "", "KEY", kind=Input.PREFIX)
+_BELOW = text_option("prefix", "Only keys that begin with this text", "", "KEY")
 _FROM = filled_option("from", "The earlier moment: a time or a revision", "MOMENT", is_needed=True)
 _TO = filled_option("to", "The later moment; by default, the last one in the archive", "MOMENT")
 

@@ -89,14 +89,11 @@ def place(given: Invocation, others: int = 0) -> tuple[str, tuple[str, ...]]:
 
 
 def checked_url(text: str) -> str:
-    """Return the URL that *text* means, and print warnings about it. Raises CommandError."""
+    """Return the URL that *text* means. Raises CommandError."""
     try:
-        found = read_place(text)
+        return read_place(text).url
     except ArchiveError as error:
         raise CommandError(str(error)) from error
-    if found.warning:
-        sys.stderr.write(f"warning: {found.warning}\n")
-    return found.url
 
 
 def moment(given: Invocation) -> datetime | int | None:

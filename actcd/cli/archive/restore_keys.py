@@ -31,7 +31,6 @@ from actcd.cli.tools.output import put_line
 from actcd.client.errors import EtcdError
 from actcd.client.items import encode, item_of, prefix_end
 from actcd.core.printable import printable
-from actcd.inputs.kinds import Input
 from actcd.proto.rpc_pb2 import LeaseLeasesRequest, RangeRequest
 
 if TYPE_CHECKING:
@@ -46,9 +45,7 @@ if TYPE_CHECKING:
 _KEYS_PER_READ = 1000
 _GUARD_REFUSAL = re.compile(r"\S+ refuses ")
 """The start of the error for a write that a guard refuses. Its code is the guard's choice."""
-_PREFIX = text_option(
-    "prefix", "Write back the keys that begin with this text", "", "KEY", is_needed=True, kind=Input.PREFIX
-)
+_PREFIX = text_option("prefix", "Write back the keys that begin with this text", "", "KEY", is_needed=True)
 _OVERWRITE = switch("overwrite", "Also replace keys that have another value now")
 _OTHER_CLUSTER = switch("other-cluster", "Accept an archive of another cluster")
 _DETACH = switch("without-lease", "Also write keys whose lease has ended, as permanent keys")

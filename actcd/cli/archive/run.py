@@ -90,7 +90,7 @@ def _adopt(given: Invocation) -> None:
 
 def warn_of_other_owner(url: str) -> None:
     """Warn root before it writes to another user's archive, because a writer keeps its files."""
-    _, folder, _ = read_place(url)
+    _, folder = read_place(url)
     with suppress(OSError):
         if folder and not os.geteuid() and (owner := Path(folder, IDENTITY).stat().st_uid):
             sys.stderr.write(

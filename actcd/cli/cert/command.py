@@ -21,7 +21,8 @@ from actcd.config.tls import peers_side
 from actcd.config.urls import parse_url
 from actcd.core.printable import printable
 from actcd.daemon.process.system import THIS_MACHINE
-from actcd.inputs.kinds import Input, read_input
+from actcd.inputs.kinds import Input
+from actcd.inputs.paths import read_path
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation
@@ -94,7 +95,7 @@ def _config(path: str) -> Config:
         raise BadArguments("the members' file is needed: give it with --config-file")
     try:
         machine = THIS_MACHINE._replace(host_name=str, default_host=lambda: None, working_dir=str)
-        config = load_file(read_input(Input.READ_PATH, path)[0], machine).config
+        config = load_file(read_path(path, is_written=False), machine).config
     except ConfigError as error:
         raise BadArguments("; ".join(map(str, error.faults))) from error
     if not config.seats.members:

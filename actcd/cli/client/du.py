@@ -145,7 +145,7 @@ COMMANDS = (
         "HISTORY is that of replaced and deleted versions, which a compaction removes. An actcd counts by itself. Of "
         "an etcd, a snapshot is downloaded into the temporary folder; users other than root get the live keys alone.",
         _du,
-        (Word("PREFIX", "Count only the keys that begin with it", optional=True, kind=Input.PREFIX),),
+        (Word("PREFIX", "Count only the keys that begin with it", optional=True),),
         (_DEPTH, _PREFIXES, _KEYS, _SEPARATOR, _FROM),
         examples=("actcd du", "actcd du /registry/pods/ --depth 1", "actcd du --from backup.db -w json"),
         shared=SHARED,

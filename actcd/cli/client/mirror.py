@@ -46,7 +46,7 @@ TELL_EVERY_S: Final = 30.0
 _KEYS_PER_READ: Final = 1000
 
 _PREFIX = text_option("prefix", "Copy only keys with this prefix", kind=Input.PREFIX)
-_DEST_PREFIX = text_option("dest-prefix", "Replacement of the prefix at the destination", kind=Input.PREFIX)
+_DEST_PREFIX = text_option("dest-prefix", "Replacement of the prefix at the destination")
 _NO_DEST_PREFIX = switch("no-dest-prefix", "Remove the prefix at the destination")
 _REVISION = number_option("rev", "Copy only changes from this revision on, not the existing keys")
 _MAX_OPS = number_option("max-txn-ops", "Maximum number of changes in a transaction", 128)

@@ -14,7 +14,7 @@ from actcd.cli.client.options import from_variables
 from actcd.cli.names import GLOBAL_FLAGS, MODULES, SNAPSHOT, command_first, first_word_at, flag_name, replacement_hint
 from actcd.cli.standard_output import end_output
 from actcd.cli.tools.commands import BadArguments, BadChoice, BadFlag, HelpWanted, read
-from actcd.cli.tools.output import put_line, put_warnings
+from actcd.cli.tools.output import put_line
 from actcd.core.secret import without_secrets
 from actcd.files.errors import error_text
 
@@ -59,7 +59,6 @@ def run(arguments: Sequence[str], environ: Mapping[str, str]) -> int:
             return 0
         chosen, given = asked
         assert chosen.run is not None, chosen.name
-        put_warnings(*given.doubts)
         chosen.run(given)
     except BadArguments as error:
         kinds = ((BadChoice, EXIT_BAD_FEATURE), (BadFlag, EXIT_FAILED), (BadArguments, EXIT_BAD_ARGUMENTS))

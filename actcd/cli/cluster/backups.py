@@ -55,7 +55,7 @@ class Backup(NamedTuple):
 def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: Path) -> Backup:
     """Return the backup that replaces the *seated* data, with temporary files in *folder*. Raises ArchiveError."""
     (source,), warnings = given.words, list[str]()
-    path, snapshot, cluster_ids = Path(read_path(source, is_written=False)[0]), folder / "snapshot", seated.cluster_ids
+    path, snapshot, cluster_ids = Path(read_path(source, is_written=False)), folder / "snapshot", seated.cluster_ids
 
     def unless_running(found: Predecessor | None) -> Predecessor | None:
         if found is not None and runs_elsewhere(found, config.seats.members):

@@ -9,15 +9,23 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.cli.names import CHECK_CONFIG, COMMAND_NAMES, TOOL_NAMES, replacement_hint
+from actcd.config.arguments import Word, split_arguments
 from actcd.config.config_warnings import nearest
 from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, ConfigError
-from actcd.config.flags import VERSION_FLAG, read_flags
-from actcd.config.load import SystemInfo, file_path, load
+from actcd.config.flags import (
+    CONFIG_FILE_FLAG,
+    FLAG_NAMES,
+    VERSION_FLAG,
+    FlagValues,
+    is_switch,
+    read_flags,
+    variable_of,
+)
+from actcd.config.load import DataDirChoice, SystemInfo, file_path, load
 from actcd.config.value_types import SWITCH
 from actcd.core.secret import without_secrets
 from actcd.daemon.process.system import THIS_MACHINE
-from actcd.inputs.kinds import Input, read_input
-from actcd.inputs.slips import mistyped_flag
+from actcd.inputs.pasted import mistyped_flag
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -36,6 +44,7 @@ class RunServer(NamedTuple):
     notes: tuple[ConfigWarning, ...]
     path: str = ""
     """The configuration file, if there is one."""
+    data_dir_choice: DataDirChoice = DataDirChoice()
 
 
 class ShowHelp(NamedTuple):
@@ -51,15 +60,11 @@ class ShowVersion(NamedTuple):
 
 
 class CheckConfig(NamedTuple):
-    """Check the configuration file at *path*, print the errors, and exit.
+    """Check whether a member with *flags* and *environ* would start, and exit. *strict* also fails on warnings."""
 
-    *strict* also rejects settings without effect, and doubtful values.
-    """
-
-    path: str
+    flags: FlagValues
+    environ: Mapping[str, str] = {}
     strict: bool = False
-    name: str = ""
-    """The seat for which the file is checked; by default that of this host."""
 
 
 class RunTool(NamedTuple):
@@ -104,7 +109,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
     if word == VERSION_FLAG and len(arguments) == 1:
         return ShowVersion()
     if word == CHECK_CONFIG:
-        return _check_config_command(arguments[1:], environ)
+        return _check_config_command(arguments[1:], environ, machine)
     if word in PROXIES or word in TOOL_NAMES:
         return RunTool(word, tuple(arguments[1:]))
     if hint := replacement_hint(word):
@@ -131,7 +136,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         return Refused(refused.exit_code, lines)
     if loaded.config.own.proxy != "off":
         return RunOldProxy(loaded.config, loaded.notes)
-    return RunServer(loaded.config, loaded.notes, file_path(flags, environ, machine))
+    return RunServer(loaded.config, loaded.notes, file_path(flags, environ, machine), loaded.data_dir_choice)
 
 
 def _member_help() -> str:
@@ -142,31 +147,41 @@ def _member_help() -> str:
 
 
 def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Report:
-    """Load the file like a start, and report all errors and warnings.  Does not change the data directory."""
+    """Return the findings. Changes no file."""
     from actcd.cli.commands.check_config import findings  # only needed by this command
 
-    found = list(findings(command.path, command.name, machine, strict=command.strict))
+    found = [
+        ("error" if command.strict and level == "warning" else level, text)
+        for level, text in findings(command.flags, command.environ, machine)
+    ]
     lines = tuple(f"{level}: {without_secrets(text)}" for level, text in found)
     if any(level == "error" for level, _ in found):
         return Report(EXIT_REFUSED, lines)
-    return Report(0, (*lines, f"{command.path}: the configuration is valid"))
+    path = command.flags.by_name.get(CONFIG_FILE_FLAG) or file_path(command.flags, command.environ, machine)
+    return Report(0, (*lines, f"{path or 'flags and variables'}: the configuration is valid"))
 
 
-def _check_config_command(rest: Sequence[str], environ: Mapping[str, str]) -> Command:
-    from actcd.cli.commands.declarations import CHECK, FILE, SEAT, STRICT
-    from actcd.cli.tools.commands import BadArguments, HelpWanted, read
+def _check_config_command(rest: Sequence[str], environ: Mapping[str, str], machine: SystemInfo) -> Command:
+    from actcd.cli.commands.declarations import CHECK, STRICT
+    from actcd.cli.tools.commands import help_of
 
-    usage = Refused(EXIT_SYNTAX, ("usage: actcd check-config [--strict] [--name NAME] [--config-file] FILE",))
-    try:
-        asked = read(CHECK, rest)
-    except BadArguments:
-        return usage
-    if isinstance(asked, HelpWanted):
-        return ShowHelp(asked.text)
-    _, given = asked
-    paths = [*given.words, given[FILE]] if FILE in given else list(given.words)
-    if not paths and (path := environ.get("ETCD_CONFIG_FILE")):
-        paths = [read_input(Input.READ_PATH, path)[0]]
-    if len(paths) != 1:
-        return usage
-    return CheckConfig(paths[0], given[STRICT], given[SEAT] or environ.get("ETCD_NAME", ""))
+    paths: list[str] = []
+    strict, arguments = "false", []
+    for given in split_arguments(rest, lambda name: name == STRICT.name or is_switch(name)):
+        if isinstance(given, Word):
+            paths.append(given.text)
+        elif given.name == STRICT.name:
+            strict = given.text or ""
+        else:
+            arguments.append(given.argument if given.text is None else f"--{given.name}={given.text}")
+    flags = read_flags(arguments)
+    if flags.help_wanted:
+        return ShowHelp(help_of(CHECK, f"actcd {CHECK_CONFIG}"))
+    paths += [flags.by_name[CONFIG_FILE_FLAG]] if CONFIG_FILE_FLAG in flags.by_name else []
+    # Without any setting, the argument was probably an unset variable of the shell.
+    has_settings = paths or arguments or machine.container or any(variable_of(name) in environ for name in FLAG_NAMES)
+    if flags.faults or len(paths) > 1 or "" in paths or not has_settings or strict not in {"true", "false"}:
+        usage = "usage: actcd check-config [--strict] [FILE] [flags of the member]"
+        return Refused(EXIT_SYNTAX, (*map(str, flags.faults), usage))
+    flags = flags._replace(by_name={**flags.by_name, CONFIG_FILE_FLAG: paths[0]}) if paths else flags
+    return CheckConfig(flags, environ, strict == "true")

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from actcd.cli.names import CHECK_CONFIG
 from actcd.cli.tools.commands import BadArguments, BadFlag, Command, HelpWanted, Option, Word, help_of, read, switch
-from actcd.cli.tools.output import put_warnings
 from actcd.config.flags import CONFIG_FILE_FLAG, VERSION_FLAG
 from actcd.config.gateway import GatewayFlags
 from actcd.config.grpc_proxy import ProxyFlags
@@ -25,16 +24,6 @@ if TYPE_CHECKING:
     from actcd.config.value_types import ValueType
 
 Flags = TypeVar("Flags", GatewayFlags, ProxyFlags)
-
-_PROTECTIONS: Final = {
-    "cert-file": "it does not turn TLS on",
-    "trusted-ca-file": "no CA of your own verifies certificates",
-    "client-crl-file": "revoked certificates are accepted",
-    "listen-cipher-suites": "all cipher suites are offered",
-    "cacert": "no CA of your own verifies the members",
-    "namespace": "clients reach all keys",
-}
-"""What an empty flag of a proxy means. An unset variable of the shell leaves such a flag."""
 
 
 def _option(name: str, kind: ValueType[Any], default: Any, meaning: str, **more: Any) -> Option[Any]:
@@ -63,14 +52,15 @@ GRPC_PROXY: Final = _proxy(
     "reads, combines watchers of the same range, and forwards each lease's keep-alives only once.",
     ProxyFlags,
 )
-STRICT: Final = switch("strict", "Also fail on keys that are ignored, such as misspelt ones, and on doubtful values")
+STRICT: Final = switch("strict", "Also fail on warnings, such as that of a misspelt key")
 SEAT: Final = Option("name", str, "", "The entry of `members` to check it for; by default that of this host", "NAME")
 FILE: Final = Option(
     CONFIG_FILE_FLAG, str, "", "The configuration file, in place of the argument", "FILE", kind=Input.READ_PATH
 )
 CHECK: Final = Command(
     CHECK_CONFIG,
-    "Load a configuration file like a start, and report all errors and warnings.",
+    "Report whether a member would start, with all errors and warnings.\n\nIt takes the flags and variables of a "
+    "member, and reads its files, its extensions and its data directory. The member may be running.",
     words=(
         Word(
             "FILE", "The configuration file; by default that of ETCD_CONFIG_FILE", optional=True, kind=Input.READ_PATH
@@ -105,7 +95,7 @@ def read_start(proxy: Command, flags: type[Flags], arguments: Sequence[str]) -> 
     """
     start, path = proxy.command("start"), f"actcd {proxy.name}"
     any_words = (Word("", "", optional=True, repeated=True),)
-    asked = read(replace(start, name=proxy.name, words=any_words, ignores_words=True), arguments)
+    asked = read(replace(start, name=proxy.name, words=any_words), arguments)
     if isinstance(asked, HelpWanted) or not arguments:
         return HelpWanted(help_of(start, f"{path} start"))
     _, given = asked
@@ -115,8 +105,4 @@ def read_start(proxy: Command, flags: type[Flags], arguments: Sequence[str]) -> 
     values = flags(*(given[option] for option in start.options))
     for refusal in values.refusals():
         raise BadArguments(refusal)
-    put_warnings(*given.doubts)
-    for option in start.options:
-        if option.name in _PROTECTIONS and option in given and not given[option]:
-            put_warnings(f"--{option.name}: it has no value, so {_PROTECTIONS[option.name]}")
     return values

@@ -327,8 +327,6 @@ def plan(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> ProxyPlan:
 def server_tls(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> ServerTls | None:
     """Return the TLS configuration for clients; None without TLS.  Raises TlsConfigurationError or SelfSignedError."""
     if not (flags.cert_file or flags.auto_tls):
-        if flags.client_crl_file:
-            logger.warning("clients are served without TLS, so --client-crl-file has no effect")
         return None
     suites = [name.strip() for name in flags.listen_cipher_suites.split(",") if name.strip()]
     for name in suites:

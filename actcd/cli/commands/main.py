@@ -28,6 +28,7 @@ from actcd.cli.commands.arguments import (
 )
 from actcd.cli.standard_output import EXIT_BROKEN_PIPE, end_output, give_up_output
 from actcd.config.errors import EXIT_REFUSED
+from actcd.config.load import Loaded
 from actcd.core.secret import without_secrets
 from actcd.core.version import CLUSTER_VERSION, SERVER_VERSION
 from actcd.daemon.process.system import THIS_MACHINE
@@ -62,7 +63,8 @@ def action(command: Command) -> Callable[[], int]:
         case RunServer():
             from actcd.daemon.process.run import run as run_member  # import only what this command needs
 
-            return _in_image(partial(run_member, command.config, command.notes, command.path), command)
+            loaded = Loaded(command.config, command.notes, command.data_dir_choice)
+            return _in_image(partial(run_member, loaded, command.path, sys.argv[1:]), command)
         case ShowHelp():
             return partial(end_output, 0, command.on_terminal if command.on_terminal and os.isatty(1) else command.text)
         case ShowVersion():

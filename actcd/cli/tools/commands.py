@@ -20,8 +20,8 @@ from actcd.config.booleans import parse_bool
 from actcd.config.durations import parse_duration_s
 from actcd.config.errors import BadValue
 from actcd.config.whole_numbers import INT64_MAX, parse_number
-from actcd.inputs.kinds import Input, read_input
-from actcd.inputs.slips import mistyped_flag
+from actcd.inputs.kinds import BadInput, Input, read_input
+from actcd.inputs.pasted import mistyped_flag
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -108,8 +108,6 @@ class Command:
     """Global flags that a command on files accepts, with any value. Help and completion do not list them."""
     is_listing: bool = False
     """Whether it only lists data, so that it has succeeded if its reader leaves early, as ``head`` does."""
-    ignores_words: bool = False
-    """Whether it accepts any words, as etcd's proxies do. A flag with a long dash is then a doubt, not an error."""
 
     @property
     def all_options(self) -> tuple[Option[Any], ...]:
@@ -142,8 +140,6 @@ class Invocation:
         self.words = tuple(words)
         self.program = tuple(program)
         self._values = values
-        self.doubts: list[str] = []
-        """Warnings about values that are probably mistyped, each with the name of its flag or word."""
 
     def __getitem__(self, option: Option[T]) -> T:
         """Return the value of *option*, or its default."""
@@ -206,7 +202,6 @@ def read(
     program: list[str] = []
     values: dict[str, Any] = {}
     typed: dict[str, str] = {}
-    doubts: list[str] = []
     accepted = command.ignored + command.all_options
     options = {name: option for option in accepted for name in (option.name, option.short) if name}
 
@@ -223,10 +218,8 @@ def read(
     for given in _split(rest, options):
         if isinstance(given, ArgumentWord):
             (program if given.follows_dashes and command.runs_program else words).append(given.text)
-            if not given.follows_dashes and (slip := _long_dash(given.text, options)):
-                if not command.ignores_words:
-                    raise BadFlag(f"{slip}, or put -- before it if it is no flag")
-                doubts.append(f"{slip}, because it is ignored")
+            if not given.follows_dashes and (fault := _long_dash(given.text, options)):
+                raise BadFlag(f"{fault}, or put -- before it if it is no flag")
             continue
         argument, name, text = given
         if argument in _HELP:
@@ -243,10 +236,8 @@ def read(
         if name in options and name not in values and _takes_default(command, options[name], text):
             take(options[name], text)
     _check_complete(command, path, words, values)
-    doubts += _read_inputs(command, words, values)
-    invocation = Invocation(words, values, program, [*path.split(), *typed.values()])
-    invocation.doubts = doubts
-    return command, invocation
+    _read_inputs(command, words, values)
+    return command, Invocation(words, values, program, [*path.split(), *typed.values()])
 
 
 def _check_complete(command: Command, path: str, words: Sequence[str], values: Mapping[str, Any]) -> None:
@@ -264,17 +255,20 @@ def _check_complete(command: Command, path: str, words: Sequence[str], values: M
             raise BadArguments(f'invalid argument "{text}" for {word.name}: expected one of {", ".join(word.choices)}')
 
 
-def _read_inputs(command: Command, words: list[str], values: dict[str, Any]) -> Iterator[str]:
-    """Replace *words* and *values* by what they mean according to their kinds, and yield the doubts."""
+def _read_inputs(command: Command, words: list[str], values: dict[str, Any]) -> None:
+    """Replace *words* and *values* by what they mean according to their kinds. Raises BadArguments."""
+
+    def meant(name: str, kind: Input, value: Any) -> Any:
+        try:
+            return read_input(kind, value)
+        except BadInput as error:
+            raise BadArguments(f"{name}: {error}") from None
+
     for option in command.all_options:
         if option.name in values:
-            values[option.name], doubt = read_input(option.kind, values[option.name])
-            if doubt:
-                yield f"--{option.name}: {doubt}"
+            values[option.name] = meant(f"--{option.name}", option.kind, values[option.name])
     for position, word in enumerate(command.words[: len(words)]):
-        words[position], doubt = read_input(word.kind, words[position])
-        if doubt:
-            yield f"{word.name}: {doubt}"
+        words[position] = meant(word.name, word.kind, words[position])
 
 
 def _long_dash(word: str, options: Mapping[str, Option[Any]]) -> str:

@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     LeaseKeys = Callable[[LeaseId], Iterable[bytes]]
     """Returns the keys attached to a lease; none if it does not exist."""
 
-_ENABLED_KEY = b"authEnabled"
+ENABLED_KEY = b"authEnabled"
 _REVISION_KEY = b"authRevision"
 _REVISION_BYTES = 8
 _PERMISSIONS = {number: name for name, number in auth_pb2.Permission.Type.items()}
@@ -92,7 +92,7 @@ class AuthApplier:
         self._first_key = first_key
         self.store = AuthStore(
             _StoredAuth(store),
-            enabled=store.bucket_get(Bucket.AUTH, _ENABLED_KEY) == b"\x01",
+            enabled=store.bucket_get(Bucket.AUTH, ENABLED_KEY) == b"\x01",
             revision=int.from_bytes(store.bucket_get(Bucket.AUTH, _REVISION_KEY) or b""),
             users=(decode_user(value) for _, value in store.bucket_items(Bucket.AUTH_USERS)),
             roles=(decode_role(value) for _, value in store.bucket_items(Bucket.AUTH_ROLES)),
@@ -412,7 +412,7 @@ class _StoredAuth(AuthBackend):
         self._store.bucket_delete(Bucket.AUTH_ROLES, bytes_of(name))
 
     def put_enabled(self, enabled: bool, /) -> None:
-        self._store.bucket_put(Bucket.AUTH, _ENABLED_KEY, b"\x01" if enabled else b"\x00")
+        self._store.bucket_put(Bucket.AUTH, ENABLED_KEY, b"\x01" if enabled else b"\x00")
 
     def put_revision(self, revision: int, /) -> None:
         self._store.bucket_put(Bucket.AUTH, _REVISION_KEY, revision.to_bytes(_REVISION_BYTES, "big"))

@@ -30,15 +30,21 @@ def mark_diverged(member: Path, fs: FileSystem) -> None:
 
 
 def is_diverged(member: Path, fs: FileSystem) -> bool:
-    if not fs.exists(member / _NAME):
-        return False
-    with closing(fs.open_to_read(member / _NAME)) as file:
-        return cause_in(file.read_at(0, file.size()).decode(errors="replace").strip()) is Cause.DIVERGED
+    """Whether there is a mark. A full disk leaves an empty one, so its text does not matter."""
+    return fs.exists(member / _NAME)
 
 
 def expect_not_diverged(member: Path, fs: FileSystem) -> None:
-    if is_diverged(member, fs):
-        raise BootstrapError(f"{member / _NAME} keeps this member stopped: {DIVERGED}. {DIVERGED_ADVICE}")
+    if not is_diverged(member, fs):
+        return
+    with closing(fs.open_to_read(member / _NAME)) as file:
+        note = file.read_at(0, file.size()).decode(errors="replace").strip()
+    if note and cause_in(note) is not Cause.DIVERGED:
+        raise BootstrapError(
+            f"{member / _NAME} keeps this member stopped: {note}. Start it with the list members again, or with "
+            "--force-new-cluster to serve this data as a cluster of its own"
+        )
+    raise BootstrapError(f"{member / _NAME} keeps this member stopped: {DIVERGED}. {DIVERGED_ADVICE}")
 
 
 def unmark_diverged(member: Path, fs: FileSystem) -> None:

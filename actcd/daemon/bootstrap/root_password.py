@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import os
 from io import BytesIO
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.config.auth import BCRYPT_COST_DEFAULT, is_bcrypt_cost
 from actcd.config.bitnami import PASSWORD, PASSWORD_IN_VARIABLE
+from actcd.config.schema import NO_PASSWORD_FILE
 from actcd.core.secret import Secret, shown_path
 from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.inputs.files import as_utf8, read_bytes
@@ -19,11 +20,16 @@ if TYPE_CHECKING:
 
     from actcd.config.schema import Config
 
+STAYS_OPEN: Final = (
+    "initial-root-password-file is empty and authentication is off, so anybody could write: name a file with root's "
+    "password, or remove the setting"
+)
+
 
 def read_root_password(config: Config) -> Secret:
-    """Return the file's only line; empty without the setting. Raises BootstrapError."""
+    """Return the file's only line; empty without a file. Raises BootstrapError."""
     path = config.own.initial_root_password_file
-    if not path:
+    if path in {"", NO_PASSWORD_FILE}:
         return Secret()
     try:
         content = BytesIO(as_utf8(_content(path)))
@@ -39,7 +45,7 @@ def read_root_password(config: Config) -> Secret:
 
 
 def root_password_hash(config: Config, logger: structlog.stdlib.BoundLogger) -> str:
-    """Return a new hash of root's initial password; empty without the setting. Raises BootstrapError."""
+    """Return a new hash of root's initial password; empty without a file. Raises BootstrapError."""
     password, cost = read_root_password(config), config.auth.bcrypt_cost
     passwords = Passwords(cost if is_bcrypt_cost(cost) else BCRYPT_COST_DEFAULT, 0, os.urandom, logger)
     return passwords.hash(password.reveal()) if password else ""

@@ -17,8 +17,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from actcd.config.load import Loaded
 from actcd.core.secret import without_secrets
+from actcd.daemon.bootstrap.own_data import expect_own_data
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.daemon.disk_faults import disk_fault_in
 from actcd.daemon.logging.backlog import finish_logs
@@ -28,10 +28,10 @@ from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.memory import manage_memory
 from actcd.daemon.process.merge_priority import lower_merge_priority
 from actcd.daemon.process.rlimit import raise_limit
-from actcd.daemon.process.system import THIS_MACHINE, lock_memory
+from actcd.daemon.process.system import lock_memory
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
 from actcd.daemon.process.table_descriptors import limit_table_descriptors
-from actcd.daemon.reload import ConfigFile
+from actcd.daemon.reload import ConfigFile, followed_file
 from actcd.daemon.server import REFUSALS, StartError, launch
 from actcd.files.errors import error_text
 from actcd.release import COMMIT, VERSION
@@ -41,8 +41,7 @@ if TYPE_CHECKING:
 
     import structlog
 
-    from actcd.config.config_warnings import ConfigWarning
-    from actcd.config.schema import Config
+    from actcd.config.load import Loaded
     from actcd.daemon.running_member import RunningMember
     from actcd.daemon.seats.process import SeatProcess
     from actcd.daemon.server import FaultInjector
@@ -56,11 +55,12 @@ interpreter with few threads, and a thread that waits for the log must not wait 
 default."""
 
 
-def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
+def run(loaded: Loaded, path: str, arguments: Sequence[str]) -> int:
     """Run a member until it is stopped, and return the exit code.  It follows the configuration file at *path*.
 
-    After a signal or a crash, the process ends in here.
+    *arguments* are those of its command line. After a signal or a crash, the process ends in here.
     """
+    config = loaded.config
     try:
         logger = make_logger(config.logging)
     except OSError as error:
@@ -69,19 +69,15 @@ def run(config: Config, notes: Sequence[ConfigWarning], path: str = "") -> int:
         return EXIT_REFUSED
     route_libraries(logger)
     logger.info("actcd release", version=VERSION, commit=COMMIT, python=sys.version.split()[0])
-    write_notes(logger, notes)
+    write_notes(logger, loaded.notes)
     stop = StopSignal()
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     if config.own.engine == "grpcio":
         os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # its lines would bypass the log's format, outputs and limits
     with suppress(RuntimeError, ValueError):  # standard error may be closed
         faulthandler.enable()  # a crash in compiled code would otherwise leave no trace
-    working_dir = THIS_MACHINE.working_dir()  # an extension may change it
-    machine = THIS_MACHINE._replace(host_name=lambda: config.member.name, working_dir=lambda: working_dir)
-    # A pipe can be read only once.
-    file = ConfigFile(path, Loaded(config, tuple(notes)), machine) if Path(path).is_file() else None
     try:
-        serve(config, logger, stop, file)
+        serve(loaded, logger, stop, followed_file(path, loaded, arguments))
     except REFUSALS as refused:
         logger.critical("cannot start", error=str(refused))
         return EXIT_REFUSED
@@ -144,17 +140,19 @@ class StopSignal:
 
 
 def serve(
-    config: Config, logger: structlog.stdlib.BoundLogger, stop: StopSignal, file: ConfigFile | None = None
+    loaded: Loaded, logger: structlog.stdlib.BoundLogger, stop: StopSignal, file: ConfigFile | None = None
 ) -> None:
     """Start a member, serve until *stop*, and stop it, like etcd's `startEtcd`.
 
     Raises an exception if the start fails; a crash ends the process.
     """
-    if file is not None:
+    config, has_file = loaded.config, file is not None and file.path
+    if has_file:
         reload_on_hangup(None)
     raise_limit(logger)
     limit_table_descriptors()
     lower_merge_priority()
+    expect_own_data(loaded)
     if config.member.memory_mlock:
         try:
             lock_memory()
@@ -167,17 +165,17 @@ def serve(
         from actcd.daemon.seats.process import SeatProcess  # only needed with the list
 
         seat = SeatProcess(config, logger, stop, file, load_failpoints(logger))
-        if file is not None:
+        if has_file:
             reload_on_hangup(seat)
         with suppress(Cancelled):
             seat.run()
         return
     host = ThreadActorSystem(logger)
     try:
-        member = launch(config, logger, host, stop.came, load_failpoints(logger), config_file=file)
+        member = launch(config, logger, host, stop.came, load_failpoints(logger), file and file.extensions, file)
     except Cancelled:
         return
-    if file is not None:
+    if has_file:
         reload_on_hangup(member)
     stop.wakes(host)
     manage_memory(host, member.ticker, member.metrics, logger)

@@ -28,6 +28,7 @@ from itertools import count
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.seats.cause import Cause
 from actcd.core.seats.report import State
 from actcd.daemon.bootstrap.datadir import ASIDE, DIRECTORY_MODE, FILE_MODE, RECOVERED, RECOVERING
 from actcd.daemon.bootstrap.marks import write_mark
@@ -97,7 +98,10 @@ class SeatFolder:
             reason = _read(self.member / state.value)
         except FileNotFoundError:
             return ""
-        return reason.strip() or f"it is marked as {state.value}"
+        # A full disk leaves an empty mark. Of the causes, only that of diverged data is safe to assume.
+        return reason.strip() or (
+            Cause.DIVERGED.value if state is State.SUPERSEDED else f"it is marked as {state.value}"
+        )
 
     def mark(self, state: State, reason: str) -> None:
         write_mark(self.member, state, reason, PosixFileSystem())

@@ -149,7 +149,7 @@ class SeatProcess:
         self._file = file
         self._injector = injector
         self._folder = SeatFolder(config.member.data_dir, config.member.wal_dir)
-        self._extensions: Sequence[Extension] = find_extensions(config.own.extensions)
+        self._extensions: Sequence[Extension] = file.extensions if file else find_extensions(config.own.extensions)
         self._status = UnitStatus()
         self._process_id = random_id()
         self._reload: Callable[[], None] = lambda: None

@@ -34,6 +34,8 @@ from actcd.core.mvcc.upkeep.auto_compaction import PeriodicSchedule, RevisionSch
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.version import MIN_CLUSTER_VERSION, RELEASES
 from actcd.daemon.bootstrap.diverged import mark_diverged
+from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.root_password import STAYS_OPEN
 from actcd.daemon.listeners.engines import GRPC_OVERHEAD_BYTES, make_peer_engine
 from actcd.daemon.listeners.peer_dialer import peer_client
 from actcd.net.rafthttp.headers import Identity
@@ -250,7 +252,7 @@ def spawn_initial_root(wiring: Wiring, storage: StorageActors, cluster: ClusterA
     """Spawn the actor that turns authentication on, if that is configured.  The result is resolved when it is done."""
     secured: Future[None] = Future()
     secured.set_running_or_notify_cancel()
-    if not wiring.env.root_password_hash:
+    if not wiring.config.own.initial_root_password_file:
         secured.set_result(None)
         return secured
     from actcd.actors.initial_root import InitialRootActor  # only needed with the setting
@@ -258,6 +260,7 @@ def spawn_initial_root(wiring: Wiring, storage: StorageActors, cluster: ClusterA
     wiring.spawn(
         InitialRootActor,
         password_hash=wiring.env.root_password_hash,
+        without_password=BootstrapError(STAYS_OPEN),
         request_ids=wiring.request_ids(),
         retry_s=wiring.request_timeout_s,
         apply=storage.apply,
@@ -296,7 +299,7 @@ def spawn_maintenance(
         raft=cluster.raft,
         published=published,
         disk_full_at_start=disk_full_at_start,
-        earlier_state=HasEarlierState(wiring.member_id, booted.last_index, bool(env.root_password_hash)),
+        earlier_state=HasEarlierState(wiring.member_id, booted.last_index, bool(config.own.initial_root_password_file)),
         logger=env.log_of("boot"),
     )
     schedule = make_schedule(config, env.clock)

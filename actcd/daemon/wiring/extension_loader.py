@@ -14,8 +14,8 @@ from itertools import chain, count
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from actcd.config.config_warnings import ConfigWarning
 from actcd.config.extensions import GuardPolicy
-from actcd.config.slips import doubtful_value
 from actcd.inputs.files import DATA_BYTES_MAX, read_bytes
 from actcd.services.extension_routes import method_fault, page_fault
 
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from actcd.actors.extensions.actor import ExtensionActor
     from actcd.actors.extensions.constructors import Constructor
     from actcd.actors.extensions.declarations import Declared
-    from actcd.config.config_warnings import ConfigWarning
     from actcd.config.extensions import ExtensionEntry
 
 
@@ -156,8 +155,10 @@ def _found(entry: ExtensionEntry, make: type, taken_names: Container[str]) -> Ex
         raise ExtensionLoadError(f"the key guard has no effect, because {class_name} guards nothing")
     names = chain([make.__name__], (f"{make.__name__}-{number}" for number in count(2)))
     name = next(name for name in names if name not in taken_names)
-    reasons = recorded.warnings
-    notes = tuple(doubtful_value(key="extensions", actor=entry.actor, reason=reason) for reason in reasons)
+    fields = ({"actor": entry.actor, "reason": reason} for reason in recorded.warnings)
+    notes = tuple(
+        ConfigWarning("warning", "an extension warns of its options", each, fails_strict=True) for each in fields
+    )
     return Extension(name, entry.actor, make, create, options, declared, entry, recorded.files, notes)
 
 

@@ -118,9 +118,8 @@ def assemble(
     hosted.attach(refs, clients, spawn_inside, extensions)
     wiring.connect(metrics)
     write_notes(env.log, notes_of(extensions))
-    file = env.config_file and env.config_file._replace(extensions=extensions)
     reloader = wiring.follow(
-        file, env.log_of("reload"), [hosted, refused, env.seat.process if env.seat else UnitStatus()]
+        env.config_file, env.log_of("reload"), [hosted, refused, env.seat.process if env.seat else UnitStatus()]
     )
     return MemberActors(
         clients,

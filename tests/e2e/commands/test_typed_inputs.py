@@ -16,8 +16,6 @@ import pytest
 
 from actcd.cli.tools.dev_program import SAME_SIGNAL_S
 from actcd.inputs.kinds import Input
-from actcd.testing import Node
-from tests.e2e.extensions.helpers import logged
 from tests.e2e.harness import LONG_TIMEOUTS, Server, actcd, running, wait_for
 from tests.support.linux import needs_linux
 from tests.support.pki import Authority
@@ -131,15 +129,7 @@ def test_a_member_keeps_its_data_below_a_folder_named_tilde_and_writes_new_files
         server.settings = {"data-dir": "~/data", "extensions": [archive]}
         server.start()
         wait_for(lambda: shell("actcd archive get home/archive k", tmp_path) == (0, "k\nold\n"), 60, "a base")
-    assert f"move it to {tmp_path}/home/data" in server.log_path.read_text()
     assert [each.name for each in (tmp_path / "~").iterdir()] == ["data"]
-
-
-def test_a_node_logs_its_doubtful_values(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
-    with Node("${DATA}", settings={"wal-dir": "s3://b/wal"}) as node:
-        lines = logged(node, "config-doubtful-value")
-    assert re.findall(r"key=([\w-]+)", "\n".join(lines)) == ["wal-dir", "data-dir"]
 
 
 MOVER = """
@@ -174,10 +164,15 @@ def configurations(path):
     for entry in entries(Input.READ_PATH):
         if entry.place == "file" and not entry.name.startswith(("discovery", "client-cert-", "client-key-")):
             values = pairs | {"listen-client-urls": "https://127.0.0.1:1", "listen-peer-urls": "https://127.0.0.1:2"}
+            values |= dict.fromkeys(("trusted-ca-file", "peer-trusted-ca-file"), "ca.pem")
             values[entry.name] = f"jwt,sign-method=HS256,priv-key={path}" if entry.name == "auth-token" else path
             yield entry.name, nested({name: json.dumps(value) for name, value in values.items()})
         elif module := {"SchemaActor": "schemas", "WebhookActor": "webhook"}.get(entry.place):
-            options = REQUIRED[entry.place] | {entry.name: path}
+            options = (
+                REQUIRED[entry.place]
+                | {entry.name: path}
+                | ({"url": "https://localhost/"} if entry.name == "ca_file" else {})
+            )
             extension = {"actor": f"actcd.extensions.{module}:{entry.place}", "options": options}
             yield entry.name, json.dumps({"extensions": [extension]})
 

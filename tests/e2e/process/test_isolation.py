@@ -97,7 +97,6 @@ def test_the_actors_of_a_member_with_all_features_share_only_the_listed_objects(
     settings = {
         "dispatcher": "threads",
         "engine": engine,
-        "client-transport-security": tls,
         "peer-transport-security": tls,
         "initial-root-password-file": str(tmp_path / "password"),
         "bcrypt-cost": 4,
@@ -109,6 +108,7 @@ def test_the_actors_of_a_member_with_all_features_share_only_the_listed_objects(
         member = seats["a"]
         member.environment = {"ACTCD_PURE": "1"}
         member.settings["listen-client-urls"] = f"http://{member.endpoint},{secure_url}"
+        member.settings["client-transport-security"] = tls
         member.settings["limits"] = [{"prefix": "/", "keys": 100}]
         member.settings["extensions"] = [{"actor": f"{Inspector.__module__}:Inspector"}]
         seats.write_list("abc")

@@ -25,6 +25,7 @@ from actcd.actors.watch import WatchActor
 from actcd.client.blocking.caller import Caller
 from actcd.client.endpoints import read_endpoint
 from actcd.config.feature_gates import GATES, GateSwitch
+from actcd.config.load import Loaded
 from actcd.config.schema import BY_NAME
 from actcd.core.alarms.quota_warning import QuotaWarning
 from actcd.core.apply.applier import Applier
@@ -438,4 +439,4 @@ def test_a_member_that_cannot_lock_its_memory_does_not_start(monkeypatch):
     for name in ("raise_limit", "limit_table_descriptors", "lower_merge_priority", "launch"):
         monkeypatch.setattr(run, name, lambda *_: None)
     with pytest.raises(server.StartError, match="cannot lock memory"):
-        run.serve(as_config({"memory-mlock": True}), structlog.get_logger(), None)
+        run.serve(Loaded(as_config({"memory-mlock": True}), ()), structlog.get_logger(), None)

@@ -163,6 +163,7 @@ def test_each_barrier_refuses_its_caller_at_each_listener(pki, server, tmp_path,
 
 
 def member_reaches(target, settings):
+    settings = settings | {"initial-cluster": f"other=https://{target.endpoint}"}
     return is_served(target.client_port, load_member_tls(as_config(settings), LOGGER).dialling.context())
 
 

@@ -43,6 +43,7 @@ MISPLACED = {
     "secret key without a list": {"extensions": [archive(to="archive", encrypt_to=AGE)]},
     "secret key for the place": {"extensions": [archive(to=AGE)]},
     "password in an unknown place": {"extensions": [archive(to=URL)]},
+    "credentials in a bucket's URL": {"extensions": [archive(to=BUCKET)]},
     "password in a list": {"discovery-config": {"client": {"auth": {"password": [MARKER]}}}},
     "password in an address": {"advertise-client-urls": URL},
 }
@@ -108,7 +109,10 @@ def test_a_running_member_shows_no_secret(make_server, closed_port, tmp_path, mo
     monkeypatch.setenv("ACTCD_ARCHIVE_IDENTITY", AGE)
     (tmp_path / "password").write_text(MARKER)
     settings = {
-        "extensions": [archive(to=BUCKET, start_anew=True), {"actor": "actcd.extensions.console.actor:ConsoleActor"}],
+        "extensions": [
+            archive(to="s3://backups/etcd", start_anew=True),
+            {"actor": "actcd.extensions.console.actor:ConsoleActor"},
+        ],
         "discovery-config": {"client": {"auth": {"username": f"joe:{MARKER}", "password": MARKER, "token": MARKER}}},
         "initial-root-password-file": str(tmp_path / "password"),
         "bcrypt-cost": 4,

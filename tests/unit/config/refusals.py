@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+from actcd.cli.commands.arguments import CheckConfig, Report, check_config, parse
 from actcd.config.errors import ConfigError
 from actcd.config.flags import read_flags
 from actcd.config.load import SystemInfo, load
 
 MACHINE = SystemInfo(read_text=lambda _path: "", default_host=lambda: None)
+
+
+def checked(*arguments: object, **environ: str) -> Report:
+    """Return the report of `actcd check-config` on this machine."""
+    command = parse(["check-config", *map(str, arguments)], environ)
+    assert isinstance(command, CheckConfig), command
+    return check_config(command)
 
 
 def refusal_of(*arguments: str) -> list[str]:

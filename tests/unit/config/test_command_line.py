@@ -12,7 +12,6 @@ import pytest
 
 from actcd.cli.client.program import split_command
 from actcd.cli.commands.arguments import (
-    CheckConfig,
     Refused,
     RunOldProxy,
     RunServer,
@@ -25,10 +24,12 @@ from actcd.cli.commands.arguments import (
 from actcd.cli.commands.overview import GROUPS
 from actcd.cli.tools.commands import BadArguments
 from actcd.cli.tools.programs import program
+from actcd.config.file import REPEATED_KEY
 from actcd.config.load import SystemInfo
 from actcd.config.schema import DECLARED
 from actcd.daemon.process.system import THIS_MACHINE, resolve
 from tests.support.pki import Authority
+from tests.unit.config.refusals import checked
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -141,16 +142,31 @@ def test_help_and_version_are_commands_too() -> None:
     )
 
 
-@pytest.mark.parametrize("rest", [[], ["a", "b"], ["--config-file"], ["a", "--config-file=b"]])
+@pytest.mark.parametrize(
+    "rest", [[], [""], ["--strict"], ["a", "b"], ["--config-file"], ["a", "--config-file=b"], ["a", "--nope"]]
+)
 def test_check_config_wants_one_file(rest: list[str]) -> None:
     """Anything else is a usage error."""
     command = parse(["check-config", *rest], {}, MACHINE)
-    assert command == Refused(2, ("usage: actcd check-config [--strict] [--name NAME] [--config-file] FILE",))
+    assert (command.exit_code, command.lines[-1]) == (
+        2,
+        "usage: actcd check-config [--strict] [FILE] [flags of the member]",
+    )
 
 
 @pytest.mark.parametrize(("rest", "path"), [([], "variable"), (["a"], "a"), (["--config-file", "a"], "a")])
 def test_check_config_prefers_its_arguments_to_the_variable(rest, path):
-    assert parse(["check-config", *rest], {"ETCD_CONFIG_FILE": "variable"}, MACHINE) == CheckConfig(path)
+    assert checked(*rest, ETCD_CONFIG_FILE="variable").lines == (
+        f"error: --config-file={path}: open {path}: no such file or directory",
+    )
+
+
+def test_check_config_takes_the_flags_and_variables_of_a_member(tmp_path):
+    flags = ("--name", "a", f"--data-dir={tmp_path}")
+    assert checked(*flags, "--strict") == (0, ("flags and variables: the configuration is valid",))
+    assert checked(ETCD_NAME="a", ETCD_DATA_DIR=str(tmp_path)).exit_code == 0
+    assert "would check no client" in checked(*flags, "--client-cert-auth").lines[0]
+    assert "would check no peer" in checked(*flags, ETCD_PEER_CLIENT_CERT_AUTH="true").lines[0]
 
 
 @pytest.mark.parametrize(("old", "new"), [("ls", "get --prefix"), ("set", "put"), ("rm", "del")])
@@ -164,8 +180,7 @@ def test_a_command_of_the_v2_api_names_its_replacement(old, new):
 def check(tmp_path: Path, text: str) -> tuple[int, list[str]]:
     file = tmp_path / "actcd.yaml"
     file.write_text(text.replace("HERE", str(tmp_path / "data")), encoding="utf-8")
-    assert parse(["check-config", str(file)], {}) == CheckConfig(str(file))
-    report = check_config(CheckConfig(str(file)))
+    report = checked(file)
     return report.exit_code, [line.replace(str(tmp_path), "TMP") for line in report.lines]
 
 
@@ -185,7 +200,12 @@ def test_check_config_accepts(tmp_path: Path) -> None:
     ("line", "fault"),
     [
         ("max-walz: 3", "error: ignored an unknown key in the file (key=max-walz, nearest=max-wals)"),
+        (
+            "name: b",
+            f"error: {REPEATED_KEY} (key=name, line=3)",
+        ),
         ("force-new-cluster: true", ""),
+        ("proxy-failure-wait: 5000", ""),
         ("heartbeat-interval: 100", ""),
     ],
 )
@@ -194,9 +214,8 @@ def test_a_strict_check_fails_on_keys_that_do_nothing(tmp_path: Path, line: str,
     file = tmp_path / "actcd.yaml"
     file.write_text(f"name: a\ndata-dir: {tmp_path}/data\n{line}\n")
     for arguments in (["--strict", str(file)], [str(file), "--strict"]):
-        command = parse(["check-config", *arguments], {})
-        assert command == CheckConfig(str(file), strict=True)
-    report = check_config(CheckConfig(str(file), strict=True))
+        assert checked(*arguments).exit_code == bool(fault)
+    report = checked(file, "--strict")
     assert report.exit_code == bool(fault)
     assert (fault in report.lines) == bool(fault)
     assert ("the configuration is valid" in report.lines[-1]) != bool(fault)
@@ -225,17 +244,18 @@ def test_check_config_lists_every_fault(tmp_path: Path) -> None:
         ("auth-token: jwt,priv-key=HERE,sign-method=RS256", "priv-key", False),
         ("log-outputs: [HERE/log]", "does not exist", False),
         ("extensions: [{actor: 'actcd.extensions.archive:ArchiveActor', options: {to: 'gcs://b'}}]", "gs://", False),
-        ("limits: [{prefix: /tenants/*/, keys: 1}]", "no wildcards", True),
-        ("limits: [{prefix: /a/, keys: 100.000}]", "line=3, reason=the dot is a decimal point", True),
-        ("snapshot-count: 10.000", "decimal point", True),
-        ("limits: [{user: night\u00a0job, requests-per-second: 0.125}]", "U+00A0", True),
+        ("limits: [{prefix: /tenants/*/, keys: 1}]", "no wildcards", False),
+        ("limits: [{prefix: '/${TEAM}/', keys: 1}]", "variable", False),
+        ("initial-root-password-file:", "authentication is off", False),
+        ("wal-dir: s3://bucket/wal", "local folder", False),
+        ("pin-actors: true", "no effect", True),
     ],
 )
 def test_check_config_finds_what_prevents_a_start_or_is_misread(tmp_path, line, cause, starts):
     code, lines = check(tmp_path, f"name: a\ndata-dir: HERE\n{line}\n")
     assert (code, len(lines)) == ((0, 2) if starts else (1, 1))
     assert cause in lines[0]
-    assert check_config(CheckConfig(str(tmp_path / "actcd.yaml"), strict=True)).exit_code == 1
+    assert checked(tmp_path / "actcd.yaml", "--strict").exit_code == 1
 
 
 def test_the_file_of_all_members_can_be_checked_on_another_machine(tmp_path):
@@ -275,7 +295,7 @@ def test_check_config_opens_the_certificates(tmp_path: Path) -> None:
         section = f"{{cert-file: {server.pem}, key-file: {key}}}"
         urls = "".join(f"{kind}-client-urls: {scheme}://localhost:2379\n" for kind in ("listen", "advertise"))
         config.write_text(f"data-dir: {tmp_path}/new\nname: a\nclient-transport-security: {section}\n{urls}")
-        return check_config(CheckConfig(str(config)))
+        return checked(config)
 
     assert report(server.key).exit_code == 0
     assert report(other.key, "http").exit_code == 0, "a start would not use them"
@@ -286,7 +306,7 @@ def test_check_config_opens_the_certificates(tmp_path: Path) -> None:
 
 def test_check_config_of_a_missing_file(tmp_path: Path) -> None:
     """The error names the file and the reason."""
-    report = check_config(CheckConfig(str(tmp_path / "none")))
+    report = checked(tmp_path / "none")
     assert report.exit_code == 1
     assert report.lines[0].endswith(f"open {tmp_path / 'none'}: no such file or directory")
 

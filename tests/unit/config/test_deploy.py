@@ -32,7 +32,7 @@ def loaded(path, host_name):
     ],
 )
 def test_a_member_finds_its_seat_in_a_shipped_file(path, host_name, client_url):
-    config, notes = loaded(path, host_name)
+    config, notes, _ = loaded(path, host_name)
     assert [str(url) for url in config.clustering.advertise_client_urls] == [client_url]
     assert [note for note in notes if "key" in note.fields] == []
 

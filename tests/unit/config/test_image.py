@@ -47,8 +47,8 @@ def loaded(words="", **container):
         ("", {"volumes": ["/default.etcd"]}, "/default.etcd"),
         ("ETCD_NAME_FILE=n", {"volumes": ["/var/lib/etcd"], "files": {"n": "a\r\n"}}, "/var/lib/etcd/a.etcd"),
         ("", {"files": {CONFIG_FILE: "data-dir: /file"}}, "/file"),
-        ("--config-file=f", {"files": {"f": ""}}, "/var/lib/actcd"),
-        ("--config-file=f", {"files": {"f": ""}, "working_dir": "/app"}, "default.etcd"),
+        ("--config-file=f", {"files": {"f": "# the defaults"}}, "/var/lib/actcd"),
+        ("--config-file=f", {"files": {"f": "# the defaults"}, "working_dir": "/app"}, "default.etcd"),
     ],
 )
 def test_the_data_directory_follows_settings_then_data_then_volumes(words, container, data_dir):
@@ -60,7 +60,7 @@ def test_the_data_directory_follows_settings_then_data_then_volumes(words, conta
     [("", "0.0.0.0"), ("--listen-client-urls=http://10.0.0.1:1", "10.0.0.1"), ("--config-file=f", "localhost")],
 )
 def test_it_listens_on_all_addresses_unless_a_flag_or_a_file_decides(words, host):
-    assert loaded(f"{words} {OPEN}", files={"f": ""}).config.member.listen_client_urls[0].host == host
+    assert loaded(f"{words} {OPEN}", files={"f": "# the defaults"}).config.member.listen_client_urls[0].host == host
 
 
 @pytest.mark.parametrize("words", ["", "--name=a", "ETCD_LISTEN_CLIENT_URLS=", "ETCD_ADVERTISE_CLIENT_URLS=http://a:1"])
@@ -113,7 +113,7 @@ def test_the_password_counts_beside_a_file_and_a_reload_finds_no_change(monkeypa
 )
 def test_a_variable_about_access_or_data_is_not_ignored(words):
     with pytest.raises(ConfigError) as refused:
-        loaded(words, files={"f": ""})
+        loaded(words, files={"f": "# the defaults"})
     (fault,) = refused.value.faults
     assert str(fault).startswith(words.split("=")[0])
     assert "sesame" not in str(fault)

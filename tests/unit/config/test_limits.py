@@ -61,7 +61,7 @@ def test_each_kind_of_limit():
         ("{prefix: /b/, bytes: 1,5GB}", "without commas", 3),
         ("{prefix:/b/, keys:1}", "space after the colon of prefix:/b/", 3),
         ("prefix: \u201c/b/\u201d\n  keys: 1", "curly quotes", 3),
-        ("prefix: /b/\u00a0\n  keys: 1", "no-break space", 3),
+        ("prefix: /b/\u00a0\n  keys: 1", "unusual space", 3),
         ("prefix: /b/*\n  keys: 1", "no wildcards", 3),
         ("keys: 1\n  prefix: 2024", "put it into quotes", 4),
         ("user: b\n  keys: 1", "it has requests-per-second", 4),

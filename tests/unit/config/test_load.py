@@ -538,7 +538,7 @@ def test_settings_without_effect_are_accepted_with_a_warning() -> None:
         (["--max-request-bytes=10485761"], "the largest request exceeds what is recommended"),
     ],
 )
-def test_doubtful_values_warn(arguments: list[str], text: str) -> None:
+def test_settings_that_work_but_should_change_warn(arguments: list[str], text: str) -> None:
     """Etcd has these warnings, too."""
     assert text in note_texts(loaded(arguments))
 

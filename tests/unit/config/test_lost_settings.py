@@ -1,10 +1,9 @@
-"""Slips by which a running member would lose a setting are faults, and texts that only resemble them are not."""
+"""Mistakes by which a running member would lose a setting are faults, and texts that only resemble them are not."""
 
 import pytest
 
 from actcd.config.file import read_file
 from actcd.config.lost_settings import PROTECTED
-from actcd.config.slips import DOUBTFUL
 
 ENTRY = "extensions:\n- actor: a:B\n"
 
@@ -34,7 +33,7 @@ def test_each_setting_is_protected(key, text, cause):
         ("  guard: &g {timeout: 5s}\n- actor: c:D\nguard: *g", "belongs to an extension"),
         ("  options: &o {}\nextension: [{actor: c:D, options: *o}]", "did you mean extensions?"),
         ("require-login: true", "belongs to an extension"),
-        ("  options: {prefix: a, prefix: b}", "options.prefix twice"),
+        ("  options: {prefix: a, prefix: b}", "prefix twice below options"),
     ],
 )
 def test_no_part_of_an_entry_is_lost(text, cause):
@@ -59,11 +58,4 @@ def test_no_part_of_an_entry_is_lost(text, cause):
     ],
 )
 def test_innocent_files_pass(text):
-    _, faults, notes, _ = read_file(text)
-    assert (faults, [note for note in notes if note.text == DOUBTFUL]) == ((), [])
-
-
-@pytest.mark.parametrize("schema", ["{items: {enum: [de, no]}}"])
-def test_a_misread_schema_in_an_entry_gets_a_warning(schema):
-    _, faults, notes, _ = read_file(f"{ENTRY}  options: {{schema: {schema}}}")
-    assert (faults, [note.fields["line"] for note in notes if note.text == DOUBTFUL]) == ((), [3])
+    assert read_file(text).faults == ()

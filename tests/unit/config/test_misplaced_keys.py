@@ -6,13 +6,12 @@ from base64 import b64encode
 
 import pytest
 
-from actcd.cli.commands.arguments import CheckConfig, Refused, check_config, parse
+from actcd.cli.commands.arguments import Refused, RunServer, parse
 from actcd.cli.tools.programs import TOOLS, run
 from actcd.config.effective import effective_config
 from actcd.config.schema import DECLARED, Logging
 from actcd.daemon.logging.logger import make_logger, write_notes
-from actcd.daemon.preflight import check_file
-from actcd.daemon.process.system import THIS_MACHINE
+from tests.unit.config.refusals import checked
 
 MARKER = "q7marker7q"
 PEM = f"-----BEGIN PRIVATE KEY-----\n{MARKER}//{MARKER}\n{MARKER * 9}==\n-----END PRIVATE KEY-----\n"
@@ -34,17 +33,15 @@ def write_settings(path, keys=(), value=None):
 def test_no_setting_shows_it(form, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     write_settings(path := tmp_path / "actcd.yaml")
-    assert run(TOOLS["cert"], [f"--config-file={path}"]) == check_config(CheckConfig(str(path))).exit_code == 0
+    assert run(TOOLS["cert"], [f"--config-file={path}"]) == checked(path).exit_code == 0
     leaks = []
     for setting, *_ in DECLARED:
         write_settings(path, setting.file_path, KEYS[form])
-        checked, log = check_file(str(path), THIS_MACHINE), io.BytesIO()
-        texts = [*checked.refusals, *checked.start_faults]  # for the seat's report, and for systemd
-        texts += check_config(CheckConfig(str(path))).lines
-        if checked.loaded:
+        log, texts = io.BytesIO(), [*checked(path).lines]  # also for the seat's report, and for systemd
+        if isinstance(started := parse([f"--config-file={path}"], {}), RunServer):
             logger = make_logger(Logging(), lambda *_, log=log: log)
-            logger.info("effective configuration", settings=effective_config(checked.loaded.config))
-            write_notes(logger, checked.loaded.notes)
+            logger.info("effective configuration", settings=effective_config(started.config))
+            write_notes(logger, started.notes)
             run(TOOLS["cert"], [f"--config-file={path}"])
         if isinstance(command := parse([f"--{setting.name}={KEYS[form]}"], {}), Refused):
             texts += command.lines

@@ -79,8 +79,7 @@ def test_accepted(arguments: list[str]) -> None:
         (["--listen-peer-urls=http://[::]:1"], "anyone on the network can pose as a member", 1),
         (["--listen-peer-urls=unix://0.0.0.0:1,http://[::1]:1"], "anyone on the network", 0),
         ([*CLIENT, *CERTIFICATE, "--auto-tls"], "a certificate is configured, so none is generated", 1),
-        (["--peer-cert-allowed-cn=a"], "no client certificate is required", 1),
-        (["--trusted-ca-file=ca"], "a URL without TLS does not use", 1),
+        (CERTIFICATE, "a URL without TLS does not use", 1),
         (["--client-cert-file=c", "--client-key-file=k"], "so it has no effect", 1),
     ],
 )
@@ -93,6 +92,7 @@ def test_warned_of(arguments: list[str], text: str, times: int) -> None:
 def test_the_file_has_both_halves() -> None:
     """The file has etcd's two objects. They also take revocation lists, which etcd's file cannot name."""
     text = """
+listen-peer-urls: https://127.0.0.1:1
 peer-transport-security:
   cert-file: c
   key-file: k

@@ -121,7 +121,7 @@ def test_bad_flag_texts_name_gos_rule(kind: kinds.ValueType[Any], text: str, rul
         (kinds.TEXT, 3, "expected a text (put it into quotes), found the number 3"),
         (kinds.TEXT, True, "expected a text (put it into quotes), found the boolean true"),
         (kinds.SWITCH, "true", 'expected true or false, found the text "true"'),
-        (kinds.UNSIGNED, "100", f'expected a whole number from 0 to {UINT64}, found the text "100"'),
+        (kinds.UNSIGNED, "1k", f'expected a whole number from 0 to {UINT64}, found the text "1k"'),
         (kinds.UNSIGNED, True, f"expected a whole number from 0 to {UINT64}, found the boolean true"),
         (kinds.UNSIGNED, 1.5, f"expected a whole number from 0 to {UINT64}, found the number 1.5"),
         (kinds.UNSIGNED, -1, f"parse error: expected a whole number from 0 to {UINT64}"),

@@ -16,7 +16,6 @@ from actcd.config.errors import ConfigError
 from actcd.config.flags import read_flags
 from actcd.config.load import load
 from actcd.config.schema import DECLARED
-from actcd.config.slips import DOUBTFUL
 from actcd.config.value_types import LOG_OUTPUTS, TOKEN_OPTIONS
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
@@ -27,7 +26,6 @@ from tests.unit.cli.command_tree import walk
 
 class Outcome(NamedTuple):
     value: object = None
-    doubts: str = ""
     refusal: str = ""
 
 
@@ -38,10 +36,6 @@ class Entry(NamedTuple):
     kind: Input
     give: object
     """Returns the Outcome of a text."""
-
-
-def _doubts(notes):
-    return "; ".join(str(note) for note in notes if note.text == DOUBTFUL)
 
 
 def loaded(text="", flags=(), environ=None):
@@ -71,6 +65,10 @@ def _companions(name):
     if name.endswith(("cert-file", "key-file")):
         side = "peer-" if name.startswith("peer-") else ""
         return {f"{side}{each}-file": "x" for each in ("cert", "key", "client-cert", "client-key")}
+    if name.endswith(("ca-file", "crl-file")):
+        side, listener = ("peer-", "peer") if name.startswith("peer-") else ("", "client")
+        urls = {f"listen-{listener}-urls": "https://127.0.0.1:1", "advertise-client-urls": "https://127.0.0.1:1"}
+        return {f"{side}{each}-file": "x" for each in ("cert", "key", "trusted-ca")} | urls
     return {}
 
 
@@ -80,17 +78,17 @@ def _give_setting(declared, place, text):
     values = _companions(setting.name) | {setting.name: token + text if kind is TOKEN_OPTIONS else text}
     try:
         if place == "flag":
-            config, notes = loaded(flags=[f"--{name}={value}" for name, value in values.items()])
+            config, *_ = loaded(flags=[f"--{name}={value}" for name, value in values.items()])
         elif place == "variable":
-            config, notes = loaded(environ={f"ETCD_{k.upper().replace('-', '_')}": v for k, v in values.items()})
+            config, *_ = loaded(environ={f"ETCD_{k.upper().replace('-', '_')}": v for k, v in values.items()})
         else:
             quote = str if kind.input in {Input.NUMBER, Input.DURATION} else partial(json.dumps, ensure_ascii=False)
-            config, notes = loaded(nested({k: quote([v] if kind is LOG_OUTPUTS else v) for k, v in values.items()}))
+            config, *_ = loaded(nested({k: quote([v] if kind is LOG_OUTPUTS else v) for k, v in values.items()}))
     except ConfigError as refused:
         return Outcome(refusal=str(refused))
     value = getattr(getattr(config, declared.section), declared.attribute)
     value = value[0] if kind is LOG_OUTPUTS else value.removeprefix(token) if kind is TOKEN_OPTIONS else value
-    return Outcome(value, _doubts(notes))
+    return Outcome(value)
 
 
 def _settings():
@@ -118,7 +116,7 @@ def _give_argument(command, declaration, text):
     except BadArguments as refused:
         return Outcome(refusal=str(refused))
     value = given.word(command.words.index(declaration)) if declaration in command.words else given[declaration]
-    return Outcome(value, "; ".join(given.doubts))
+    return Outcome(value)
 
 
 @cache
@@ -152,12 +150,12 @@ def _give_option(actor, name, kind, text):
     options = {key: json.dumps(each) for key, each in REQUIRED.get(actor.__name__, {}).items()} | {name: value}
     written = ", ".join(f"{key}: {each}" for key, each in options.items())
     try:
-        config, _ = loaded(f"extensions: [{{actor: '{actor.__module__}:{actor.__name__}', options: {{{written}}}}}]")
+        config, *_ = loaded(f"extensions: [{{actor: '{actor.__module__}:{actor.__name__}', options: {{{written}}}}}]")
         (extension,) = find_extensions(config.own.extensions)
     except (ConfigError, ExtensionLoadError) as refused:
         return Outcome(refusal=str(refused))
     value = getattr(extension.options, name)
-    return Outcome(str(value) if isinstance(value, Path) else value, _doubts(extension.notes))
+    return Outcome(str(value) if isinstance(value, Path) else value)
 
 
 def _extensions():

@@ -10,7 +10,9 @@ from tests.unit.inputs.listed import NEEDED_FILES, entries
 OWN_READERS = {
     "data": "KEY RANGE_END VALUE PROPOSAL before-delete separator",
     "names": "NAME USER ROLE BUCKET name user safe-to-stop cursor initial-cluster-token discovery-token "
-    "distributed-tracing-instance-id distributed-tracing-service-name prefix",
+    "distributed-tracing-instance-id distributed-tracing-service-name",
+    "prefixes whose mistakes show at once, or that may have data": "PREFIX dest-prefix experimental-leasing-prefix "
+    "namespace prefix resolver-prefix",
     "addresses": "DESTINATION advertise-client-url advertise-client-urls discovery discovery-endpoints discovery-proxy "
     "discovery-srv discovery-srv-name discovery-config.client.secure.server-name distributed-tracing-address endpoints "
     "host hosts initial-advertise-peer-urls initial-cluster listen-addr listen-client-http-urls listen-client-urls "
@@ -27,23 +29,27 @@ OWN_READERS = {
 }
 """The inputs of the kind TEXT, which have tests of their own."""
 
-PATHS = (Input.WRITTEN_PATH, Input.READ_PATH)
+PATHS = (Input.WRITTEN_PATH, Input.READ_PATH, Input.DATA_PATH)
 HOME, AS_TYPED, HERE = "in the home folder", "as typed", "in the working directory"
 FORMS = [
-    # kinds, text, where a path leads, part of the doubt
+    # kinds, text, where a path leads, part of the refusal
     (PATHS, "~/x", HOME, ""),
-    (PATHS, "~/old", HERE, "move it to"),
+    (PATHS, "~/old", HERE, ""),
     (PATHS, "./~/old", HERE, ""),
     (PATHS, "~no-such-user/x", HERE, "home folder is not known"),
     (PATHS, "x", HERE, ""),
     (PATHS, "x-2027-01-04T10:15:00+01:00/a b/c$/100%", HERE, ""),
-    (PATHS, "s3://bucket/etcd", HERE, "not as a URL"),
-    (PATHS, "file:///var/lib/x", HERE, "not as a URL"),
-    (PATHS, "joe@host:/etcd", HERE, "not as a URL"),
-    (PATHS, "root@nas:2027/etcd", HERE, "not as a URL"),
-    (PATHS, "backup-host:etcd", HERE, "not as a URL"),
-    (PATHS, "\\\\nas\\backups", HERE, "not as a URL"),
+    (PATHS, "s3://bucket/etcd", HERE, "would become a local folder"),
+    (PATHS, "file:///var/lib/x", HERE, "would become a local folder"),
+    (PATHS, "joe@host:/etcd", HERE, "would become a local folder"),
+    (PATHS, "root@nas:2027/etcd", HERE, "would become a local folder"),
+    (PATHS, "backup-host:etcd", HERE, "would become a local folder"),
+    (PATHS, "\\\\nas\\backups", HERE, "would become a local folder"),
     (PATHS, "./s3:/bucket", HERE, ""),
+    (PATHS, "./${FOLDER}/$NAME", HERE, ""),
+    (PATHS, "/srv/./$NAME/x", AS_TYPED, ""),
+    (PATHS, "/$NAME/./x", AS_TYPED, "variable"),
+    (PATHS, "../${FOLDER}", HERE, "variable"),
     (PATHS, "${FOLDER}", HERE, "variable"),
     (PATHS, "/srv/$NAME/x", AS_TYPED, "variable"),
     (PATHS, "~/$(NAME)", HOME, "variable"),
@@ -85,18 +91,32 @@ def reads_at_once(entry):
     return entry.kind is Input.READ_PATH and entry.place in {"SchemaActor", "WebhookActor"}
 
 
-@pytest.mark.parametrize(("kinds", "text", "place", "doubt"), FORMS, ids=[ascii(form[1]) for form in FORMS])
-def test_paths_and_prefixes(tmp_path, kinds, text, place, doubt):
+@pytest.mark.parametrize(("kinds", "text", "place", "refusal"), FORMS, ids=[ascii(form[1]) for form in FORMS])
+def test_paths_and_prefixes(tmp_path, kinds, text, place, refusal):
     meant = {HOME: tmp_path / "home" / text[2:], HERE: tmp_path / "work" / text, AS_TYPED: Path(text)}.get(place)
     for entry in (each for each in entries(*kinds) if not reads_at_once(each)):
         found = entry.give(text)
-        if doubt and entry.place == "SchemaActor":
-            assert doubt in found.refusal
-            continue
-        assert not found.refusal, entry
-        assert Path(found.value).absolute() == meant if place else found.value == text, entry
-        assert doubt in found.doubts if doubt else not found.doubts, entry
-        assert text not in found.doubts or text == "~/old", "it may be a secret in place of its path"
+        if refusal:
+            assert refusal in found.refusal, entry
+            assert text not in found.refusal, "it may be a secret in place of its path"
+        else:
+            assert not found.refusal, entry
+            assert Path(found.value).absolute() == meant if place else found.value == text, entry
+
+
+@pytest.mark.parametrize("text", ["s3://bucket/etcd", "${DATA}", "~no-such-user/x"])
+def test_only_data_and_files_to_read_stay_in_use_under_a_refused_name(tmp_path, text):
+    """Backups that have gone to the folder `s3:` must not go on there."""
+    Path(text).mkdir(parents=True)
+    for entry in entries(Input.DATA_PATH) if text[0] != "~" else ():
+        assert entry.give(text).refusal, "an empty folder has no data"
+    Path(text, "member").mkdir()
+    for entry in (each for each in entries(*PATHS) if not reads_at_once(each)):
+        found = entry.give(text)
+        if entry.kind is Input.WRITTEN_PATH and text[0] != "~":
+            assert found.refusal, entry
+        else:
+            assert Path(found.value).absolute() == tmp_path / "work" / text, entry
 
 
 def test_a_member_resolves_its_relative_paths_once(tmp_path):
@@ -121,15 +141,18 @@ def test_a_wrong_duration_is_refused_with_the_units(text):
             assert "parse error: expected a number with the unit ms, s, m or h, such as" in refusal, entry
 
 
-def test_a_period_below_a_millisecond_is_doubtful():
+@pytest.mark.parametrize("text", [".nan", ".inf", "'nan'", "'inf'"])
+def test_a_period_must_be_finite(text):
     for entry in entries(Input.DURATION):
-        short, enough = ("999us", "1ms") if has_units(entry) else ("0.000999", "0.001")
-        for text in (short, "300") if entry.place == "file" else (short,):
-            found = entry.give(text)
-            is_backup = entry.place == "BackupActor"
-            assert "at least 1" in found.refusal if is_backup else "shorter than a millisecond" in found.doubts, entry
-        assert not entry.give(enough).doubts, entry
-        assert any(entry.give(".inf")[1:]), entry
+        assert entry.give(text).refusal, entry
+
+
+def test_a_number_in_quotes_means_the_same():
+    for entry in entries(Input.NUMBER, Input.DURATION):
+        if entry.place == "file" or "Actor" in entry.place:
+            plain, quoted = entry.give("2000"), entry.give("'2000'")
+            assert (quoted.value, quoted.refusal) == (plain.value, plain.refusal), entry
+            assert "'2000'" not in quoted.refusal, entry
 
 
 @pytest.mark.parametrize("text", ["x", "1.5", "\u0663", "9" * 5000], ids=lambda text: ascii(text[:9]))
@@ -148,4 +171,3 @@ def test_a_password_in_a_flag_is_taken_as_it_is(text):
     for entry in entries(Input.PASSWORD):
         found = entry.give(text)
         assert (found.value if isinstance(found.value, str) else found.value.reveal()) == text, entry
-        assert "hunter2" not in found.doubts, entry

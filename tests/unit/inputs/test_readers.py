@@ -2,10 +2,11 @@
 
 import gzip
 import io
+import math
 import os
-import re
 import tarfile
 from codecs import BOM_UTF8
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -17,23 +18,20 @@ from actcd.cli.commands.declarations import GRPC_PROXY, read_start
 from actcd.cli.tools.commands import BadArguments, read
 from actcd.cli.tools.programs import TOOLS, program
 from actcd.cli.tools.programs import run as run_tool
-from actcd.config import protections
 from actcd.config.extensions import ExtensionEntry
 from actcd.config.grpc_proxy import ProxyFlags
 from actcd.config.reload import reload
-from actcd.config.schema import BY_NAME
-from actcd.config.slips import DOUBTFUL
 from actcd.daemon.bootstrap.root_password import read_root_password
-from actcd.daemon.embed import Node
-from actcd.daemon.wiring.extension_loader import find_extensions
-from actcd.extension import ExtensionActor, guard
+from actcd.daemon.embed import ConfigError, Node, StartError
+from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
+from actcd.extension import ExtensionActor
 from actcd.extensions.backup import BackupActor
 from actcd.inputs import files, paths
 from actcd.inputs.passwords import PASSWORD_BYTES_MAX, BadPassword, read_password
-from actcd.inputs.slips import LONG_DASHES
+from actcd.inputs.pasted import LONG_DASHES
 from actcd.testing.seed import read_data
 from tests.unit.cli.command_tree import walk
-from tests.unit.inputs.listed import loaded, nested
+from tests.unit.inputs.listed import loaded
 
 
 @pytest.fixture(autouse=True)
@@ -42,32 +40,32 @@ def elsewhere(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
 
 
-def doubts(notes):
-    return [f"{note.fields['key']}: {note.fields['reason']}" for note in notes if note.text == DOUBTFUL]
-
-
 def test_only_the_path_itself_keeps_a_folder_named_tilde_in_use(tmp_path):
     """Another program's `./~` must not lead a member away from its data in the home folder."""
     Path("~/certs").mkdir(parents=True)
-    assert paths.read_path("~/data", is_written=True) == (f"{tmp_path}/home/data", "")
+    assert paths.read_path("~/data", is_written=True) == f"{tmp_path}/home/data"
     Path("~/data").symlink_to("/on/a/volume/that/is/not/mounted")
-    assert paths.read_path("~/data", is_written=True)[0] == "~/data"
+    assert paths.read_path("~/data", is_written=True) == "~/data"
 
 
 def test_a_folder_named_tilde_gives_way_once_its_content_has_moved(tmp_path):
     at_home = tmp_path / "home/data"
     Path("~/data/member").mkdir(parents=True)
     at_home.mkdir(parents=True)
-    assert paths.read_path("~/data", is_written=True)[1].endswith(f"{at_home} exists, too, and is not used")
+    assert paths.read_path("~/data", is_written=True) == "~/data"
     Path("~/data/member").rename(at_home / "member")
-    assert paths.read_path("~/data", is_written=True) == (str(at_home), "")
+    assert paths.read_path("~/data", is_written=True) == str(at_home)
 
 
 @pytest.mark.parametrize("home", ["", "/", "/nonexistent"])
 def test_an_account_without_a_home_keeps_the_folder_named_tilde(home, monkeypatch):
     monkeypatch.setenv("HOME", home)
-    path, doubt = paths.read_path("~/no such data", is_written=True)
-    assert (path, "home folder is not known" in doubt) == ("~/no such data", True)
+    assert "home folder is not known" in paths.path_fault("~/no such data")
+    Path("~/no such data").mkdir(parents=True)
+    assert (paths.read_path("~/no such data", is_written=True), paths.path_fault("~/no such data")) == (
+        "~/no such data",
+        "",
+    )
 
 
 def test_a_file_that_goes_missing_is_no_changed_setting(tmp_path):
@@ -100,11 +98,11 @@ def test_a_folder_named_tilde_that_cannot_be_searched_stays_in_use(tmp_path, mon
 
     monkeypatch.setattr(os, "lstat", lstat)
     searchable = {"~"}
-    assert paths.read_path("~/data", is_written=True)[0] == "~/data"
+    assert paths.read_path("~/data", is_written=True) == "~/data"
     searchable = set()  # not even the working directory, as after sudo in root's home folder
-    assert paths.read_path("~/data", is_written=True)[0] == f"{tmp_path}/home/data"
+    assert paths.read_path("~/data", is_written=True) == f"{tmp_path}/home/data"
     searchable = {"/"}
-    assert paths.read_path("~/data", paths.working_folder(), is_written=True)[0].endswith("/~/data")
+    assert paths.read_path("~/data", paths.working_folder(), is_written=True).endswith("/~/data")
 
 
 def test_a_missing_file_to_read_stays_as_typed():
@@ -150,7 +148,7 @@ def test_paths_above_the_working_directory_do_not_depend_on_it(tmp_path):
     [("../../../x", "/x"), ("..x/y", "/a/b/..x/y"), ("/c/../x", "/c/../x"), (".//x", "/a/b/x"), ("../x/", "/a/x/")],
 )
 def test_only_leading_steps_up_are_resolved(text, meant):
-    assert paths.read_path(text, "/a/b", is_written=True)[0] == meant
+    assert paths.read_path(text, "/a/b", is_written=True) == meant
 
 
 def test_a_path_stays_relative_if_the_working_directory_was_removed():
@@ -161,7 +159,7 @@ def test_a_path_stays_relative_if_the_working_directory_was_removed():
 
 
 def test_an_impossible_user_name_has_no_home():
-    assert "home folder is not known" in paths.read_path("~a\0b/x", is_written=True)[1]
+    assert "home folder is not known" in paths.path_fault("~a\0b/x")
 
 
 def test_binary_content_that_begins_like_utf_16_is_unchanged_and_is_no_seed_file():
@@ -215,64 +213,58 @@ def test_a_password_has_a_limit():
             read_password(io.BytesIO(content))
 
 
-CLIENT_TLS, PEER_TLS = {"auto-tls": "true"}, {"peer-auto-tls": "true"}
-PROTECTIONS = [
-    *((name, {}) for name in protections._ALWAYS),
-    *((name, CLIENT_TLS) for name in (*protections._WITH_CLIENT_TLS, *protections._WITH_ANY_TLS)),
-    *((name, PEER_TLS) for name in (*protections._WITH_PEER_TLS, *protections._WITH_ANY_TLS)),
-]
-
-
-@pytest.mark.parametrize(("name", "tls"), PROTECTIONS)
-def test_a_protection_without_a_value_is_doubtful(name, tls):
-    setting, flags = BY_NAME[name].setting, [f"--{each}" for each in tls]
-    (doubt,) = doubts(loaded(nested({**tls, name: ""})).notes)
-    assert doubt.startswith(f"{setting.file_key}: it has no value, so ")
-    assert len(doubts(loaded(nested({name: ""})).notes)) == (0 if tls else 1)
-    if setting.flag:
-        assert len(doubts(loaded(flags=flags, environ={setting.variable: ""}).notes)) == 1
-    if setting.flag and not isinstance(setting.default, int):
-        assert len(doubts(loaded(flags=[*flags, f"--{name}="]).notes)) == 1
-
-
-def test_every_setting_that_lists_or_verifies_is_a_protection():
-    words = ("allowed", "trusted", "crl", "cert-auth", "whitelist", "password-")
-    assert {name for name in BY_NAME if any(word in name for word in words)} <= {name for name, _ in PROTECTIONS}
-
-
-def test_an_explicitly_empty_protection_is_not_doubtful():
-    assert not doubts(loaded("initial-root-password-file: ''\ncors: ''").notes)
-
-
-def test_an_empty_list_of_keys_for_encryption_is_doubtful():
-    (doubt,) = doubts(loaded("extensions: [{actor: 'a:B', options: {encrypt-to: [ ]}}]").notes)
-    assert "nothing is encrypted" in doubt
-
-
-def test_a_proxy_starts_with_warnings_for_its_slips(capsys):
-    read_start(GRPC_PROXY, ProxyFlags, ["start", "--trusted-ca-file=", "\u2013debug", "--namespace=/a/*"])
-    slips = re.findall(r"(?m)^Warning: .*?(--[\w-]+)", capsys.readouterr().err)
-    assert slips == ["--debug", "--namespace", "--trusted-ca-file"]
+@pytest.mark.parametrize(
+    ("flag", "cause"),
+    [("\u2013trusted-ca-file=ca.pem", "long dash"), ("--client-crl-file=crl.pem", "checks no client")],
+)
+def test_a_proxy_does_not_start_with_a_protection_that_it_would_ignore(flag, cause):
+    start = ["start", "--cert-file=a.pem", "--key-file=a.key", flag]
+    with pytest.raises(BadArguments, match=cause):
+        read_start(GRPC_PROXY, ProxyFlags, start)
+    assert read_start(GRPC_PROXY, ProxyFlags, [*start[:3], "--trusted-ca-file=ca.pem", "--client-crl-file=crl.pem"])
 
 
 class Foreign(ExtensionActor):
     @dataclass(frozen=True)
     class Options:
-        prefixes: tuple[str, ...] = ()
-        below: str = "/a/"
+        prefix: str = ""
         file: Path | None = None
+        files: dict[str, frozenset[Path]] | None = None
+        count: int | None = None
+        share: float = 0.0
+        either: int | str = 0
 
-    @guard(lambda options: options.below)
-    def check(self, writes):
-        pass
+
+def foreign(**options):
+    return find_extensions([ExtensionEntry(f"{__name__}:Foreign", options, working_dir="/work")])[0].options
 
 
-def test_the_prefixes_and_paths_of_any_extension_are_read_alike(tmp_path):
-    def load(**options):
-        return find_extensions([ExtensionEntry(f"{__name__}:Foreign", options, working_dir="/work")])[0]
+def test_the_paths_and_numbers_of_any_extension_are_read_alike(tmp_path):
+    assert (foreign(file="~/a").file, foreign(file="./s3:/a").file) == (tmp_path / "home/a", Path("s3:/a"))
+    options = foreign(count="7", share="0.5", either="7", prefix="*")
+    assert (options.count, options.share, options.either, options.prefix) == (7, 0.5, "7", "*")
+    assert foreign(share=math.inf).share == math.inf
 
-    assert "the option prefixes: a prefix has no wildcards" in doubts(load(prefixes=["/a/", "/b/*"]).notes)[0]
-    assert (load(file="~/a").options.file, load(file="a").options.file) == (tmp_path / "home/a", Path("a"))
+
+@pytest.mark.parametrize(
+    "options",
+    [{"file": "s3://a"}, {"files": {"a": ["a", "${B}"]}}, {"share": math.nan}, {"count": "1.5"}, {"count": True}],
+)
+def test_any_extension_is_refused_with_such_an_option(options):
+    with pytest.raises(ExtensionLoadError, match=f"the option {next(iter(options))}"):
+        foreign(**options)
+
+
+def test_a_node_refuses_a_variable_in_its_paths_but_not_in_the_working_directory(tmp_path):
+    Path("$HOME").mkdir()
+    os.chdir("$HOME")
+    with closing(Node("data", settings={"wal-dir": "./${WAL}"})) as node:
+        assert node.config().member[1:3] == (f"{tmp_path}/$HOME/data", f"{tmp_path}/$HOME/${{WAL}}")
+    for node in (Node("${DATA}"), Node(settings={"wal-dir": "s3://a"})):
+        with closing(node), pytest.raises(ConfigError, match="-dir: "):
+            node.start()
+    with closing(Node("~/data")) as node, pytest.raises(StartError, match="write the whole path"):
+        node.start()
 
 
 def test_a_flag_with_a_long_dash_is_refused_by_every_command():

@@ -2,6 +2,7 @@
 
 import pytest
 
+from actcd.actors.extensions.option_files import recording
 from actcd.archive.buckets.objects import open_objects
 from actcd.archive.buckets.places import Place, read_place
 from actcd.archive.errors import ArchiveError
@@ -42,21 +43,29 @@ def test_other_folders_are_taken_as_they_are(text):
         *("s3:/backups", "s3//backups", "s3;//backups", f"to={URL}", f"/data/{URL}", "backups.s3.amazonaws.com/etcd"),
     ],
 )
-def test_other_slips_are_refused(text):
+def test_other_mistakes_are_refused(text):
     with pytest.raises(ArchiveError, match="is no place for an archive"):
         read_place(text)
 
 
-@pytest.mark.parametrize("text", ["~/backup", "${ARCHIVE_URL}", f" {URL}", "backup-host:/etcd"])
-def test_an_existing_archive_in_such_a_folder_continues_with_a_warning(text, tmp_path):
+@pytest.mark.parametrize("text", ["${ARCHIVE_URL}", "s3:/backups", "backup-host:/etcd"])
+def test_an_existing_archive_in_such_a_folder_opens_only_with_a_dot_before_it(text, tmp_path):
     (tmp_path / text).mkdir(parents=True)
     (tmp_path / text / "archive.json").write_text("{}")
-    options = ArchiveOptions(text)
-    assert "looks mistyped" in options.warning
-    assert open_objects(options.to).get("archive.json") == b"{}"
+    with pytest.raises(ValueError, match=r"\./"):
+        ArchiveOptions(text)
+    with recording(str(tmp_path)):
+        assert open_objects(ArchiveOptions(f"./{text}").to).get("archive.json") == b"{}"
 
 
-@pytest.mark.parametrize("text", ["s3://id:a/b@$c@backups/etcd", f"{URL}?sig=a"])
-def test_credentials_are_removed_from_a_url(text):
-    found = read_place(text)
-    assert (found.url, "are ignored" in found.warning) == (URL, True)
+def test_an_archive_below_a_folder_named_tilde_stays_in_use(tmp_path):
+    (tmp_path / "~/backup").mkdir(parents=True)
+    (tmp_path / "~/backup/archive.json").write_text("{}")
+    assert open_objects(ArchiveOptions("~/backup").to).get("archive.json") == b"{}"
+
+
+@pytest.mark.parametrize("text", ["s3://id:hunter2/b@$c@backups/etcd", f"{URL}?sig=hunter2"])
+def test_a_url_with_credentials_is_refused_without_them(text):
+    with pytest.raises(ArchiveError, match="give them in the environment") as refused:
+        read_place(text)
+    assert "hunter2" not in str(refused.value)

@@ -5,6 +5,7 @@ from itertools import count
 
 import pytest
 
+from actcd.core.membership.lost_data import DIVERGED
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.key_encoding import CURRENT, Bucket, after
 from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
@@ -38,12 +39,13 @@ def test_a_diverged_member_does_not_start():
 
 
 @pytest.mark.parametrize("note", [Cause.REPLACED.value, f"not {Cause.DIVERGED.value}", ""])
-def test_other_notes_of_a_seat_neither_stop_a_start_nor_end_with_a_forced_cluster(note):
+def test_a_mark_with_any_note_stops_a_start_and_ends_with_a_forced_cluster(note):
     data = founded()
     write_mark(DIRECTORY.member, State.SUPERSEDED, note, data.fs)
-    for config in (None, FORCED):
-        data.start(config)
-    assert "superseded" in data.fs.list(DIRECTORY.member)
+    with pytest.raises(BootstrapError, match="keeps this member stopped"):
+        data.start()
+    data.start(FORCED)
+    assert "superseded" not in data.fs.list(DIRECTORY.member)
 
 
 def test_a_mark_keeps_its_note_on_a_full_disk():
@@ -52,7 +54,8 @@ def test_a_mark_keeps_its_note_on_a_full_disk():
     names = data.fs.list(DIRECTORY.member)
     with pytest.raises(OSError, match="No space"):
         write_mark(DIRECTORY.member, State.SUPERSEDED, "another note", data.fs)
-    assert is_diverged(DIRECTORY.member, data.fs)
+    with pytest.raises(BootstrapError, match=DIVERGED):
+        data.start()
     assert data.fs.list(DIRECTORY.member) == names
 
 

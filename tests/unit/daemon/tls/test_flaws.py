@@ -9,7 +9,9 @@ from cryptography.hazmat.primitives import hashes
 from structlog.testing import LogCapture
 
 from actcd.cli.commands.check_config import findings
-from actcd.daemon.preflight import check_file
+from actcd.config.flags import FlagValues
+from actcd.config.load import load_file
+from actcd.daemon.preflight import start_faults
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.tls.expiries import expiries
 from actcd.daemon.tls.load import load_member_tls
@@ -36,15 +38,17 @@ def configure(folder, made, side="peer", names="abc"):
 
 def checked(path):
     return [
-        each for each in findings(path, "", THIS_MACHINE, strict=False) if each[0] == "error" or "-file: " in each[1]
+        each
+        for each in findings(FlagValues({"config-file": path}), {}, THIS_MACHINE)
+        if each[0] == "error" or "-file: " in each[1]
     ]
 
 
 def started(path):
     """Return the loaded files, and the reasons of the warnings."""
-    log, found = LogCapture(), check_file(path, THIS_MACHINE)
-    assert found.start_faults == found.refusals == ()
-    tls = load_member_tls(found.loaded.config, structlog.wrap_logger(None, [log], structlog.BoundLogger))
+    log, found = LogCapture(), load_file(path, THIS_MACHINE)
+    assert start_faults(found) == []
+    tls = load_member_tls(found.config, structlog.wrap_logger(None, [log], structlog.BoundLogger))
     return tls, [each["reason"] for each in log.entries]
 
 
@@ -90,5 +94,5 @@ def test_an_authority_that_cannot_be_parsed_is_skipped_unless_it_is_the_only_one
     assert warning.startswith("its certificate number 1 is skipped")
     assert checked(path) == [("warning", f"{tmp_path}/trusted-ca-file: {warning}")]
     assert "peer-trusted-ca-file" in {each.setting for each in expiries(tls)}
-    [fault] = check_file(configure(tmp_path, made._replace(authorities=with_host_bits)), THIS_MACHINE).start_faults
+    [fault] = start_faults(load_file(configure(tmp_path, made._replace(authorities=with_host_bits)), THIS_MACHINE))
     assert "cannot read the trusted authorities" in fault

@@ -5,11 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import pytest
-import structlog
-from structlog.testing import CapturingLogger
 
 from actcd.cli.commands.declarations import GRPC_PROXY, read_start
-from actcd.cli.commands.grpc_proxy import server_tls, upstream_tls_files
+from actcd.cli.commands.grpc_proxy import upstream_tls_files
 from actcd.cli.tools.commands import BadArguments
 from actcd.config.grpc_proxy import ProxyFlags
 from actcd.net.rpc import OK, Call, Code, Status
@@ -130,14 +128,6 @@ def test_the_scheme_of_the_first_endpoint_decides_on_tls(endpoints: list[str], s
     """A proxy with a certificate reaches members that serve without TLS.  Without a scheme, the certificate decides."""
     flags = read_flags(["start", "--cert=c", "--key=k", "--cacert=a"])
     assert (upstream_tls_files(flags, endpoints) is not None) is secure
-
-
-def test_a_revocation_list_without_certificate_has_no_effect() -> None:
-    """The proxy starts without TLS, as etcd's does, and logs a warning."""
-    log = CapturingLogger()
-    flags = read_flags(["start", "--client-crl-file=c"])
-    assert server_tls(flags, structlog.wrap_logger(log, processors=[])) is None
-    assert log.calls[0].method_name == "warning"
 
 
 def test_metadata_is_passed_on_except_that_of_the_connection() -> None:

@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-CURLY_QUOTES: Final = ("\u201c", "\u201d", "\u201e", "\u2018", "\u2019")
-_TYPESET_QUOTES: Final = "".join(CURLY_QUOTES) + "\u201a\u00ab\u00bb\u2039\u203a"
+_CURLY_QUOTES: Final = "\u201c\u201d\u201e\u2018\u2019\u201a\u00ab\u00bb\u2039\u203a"
 LONG_DASHES: Final = "\u2010\u2011\u2012\u2013\u2014\u2015\u2212\ufe58\ufe63\uff0d"
 _INVISIBLE: Final = "\u200b\u200e\u200f\u2060\ufeff"
 
@@ -19,22 +18,19 @@ def has_placeholder(text: str) -> bool:
     return not set(text).isdisjoint("${<%") and re.search(_PLACEHOLDER, text) is not None
 
 
-def pasting_doubt(text: str) -> str:
-    """Return why a path or prefix looks unfinished or pasted; empty if it does not."""
-    if has_placeholder(text):
-        return "it has a variable or placeholder that was not replaced; write the value itself"
-    if text != text.strip(_TYPESET_QUOTES):
-        return "its curly quotes are part of the value; replace them by straight ones"
-    return ""
+def has_curly_quotes(text: str) -> bool:
+    return text != text.strip(_CURLY_QUOTES)
 
 
-def prefix_doubt(prefix: str) -> str:
-    """Return why *prefix* probably matches none of the keys that were meant; empty if there is no sign of that."""
+def prefix_fault(prefix: str) -> str:
+    """Return why *prefix* would match none of the keys that were meant; empty if there is no sign of that."""
     if "*" in prefix:
-        return "a prefix has no wildcards, so * matches only itself; end the prefix before it"
+        return "there are no wildcards, so * would match only itself; end the text before it"
     if prefix.strip(" ") != prefix.strip():
-        return "the line end or unusual space at its beginning or end is part of the prefix"
-    return pasting_doubt(re.sub(r"\$(?=\w)", "", prefix))  # $SYS/ is a usual prefix
+        return "it begins or ends with a line end or an unusual space; remove that"
+    if has_placeholder(re.sub(r"\$(?=\w)", "", prefix)):  # $SYS/ is a usual prefix
+        return "it has a variable or placeholder that was not replaced; write the value itself"
+    return "it has curly quotes; replace them by straight ones" if has_curly_quotes(prefix) else ""
 
 
 def mistyped_flag(word: str) -> str:

@@ -1,0 +1,157 @@
+"""A protection that is asked for applies to a listener, or the configuration is refused."""
+
+import pytest
+
+from actcd.cli.commands.arguments import Refused, RunOldProxy, RunServer, parse
+from actcd.config.load import SystemInfo
+from actcd.config.protections import Request
+from actcd.config.schema import DECLARED, NO_PASSWORD_FILE
+
+CERT = "{side}-transport-security:\n  cert-file: a.pem\n  key-file: a.key\n"
+HTTPS = "listen-{side}-urls: https://127.0.0.1:1\n"
+TLS = HTTPS + CERT
+CHECKED = TLS + "  trusted-ca-file: ca.pem\n  client-cert-auth: true\n"
+SIDES = pytest.mark.parametrize(("side", "start"), [("client", ""), ("peer", "peer-")])
+
+
+def started(text, *flags, host_name="a", **environ):
+    machine = SystemInfo(lambda _path: text, lambda: None, lambda: host_name)
+    return parse([*["--config-file=f"] * (text is not None), *flags], environ, machine)
+
+
+def refusal(*arguments, **environ):
+    command = started(*arguments, **environ)
+    assert isinstance(command, Refused), command
+    assert all(len(line) <= 240 for line in command.lines), "two lines of a terminal"
+    return "\n".join(command.lines)
+
+
+@SIDES
+@pytest.mark.parametrize(
+    ("text", "cause"),
+    [
+        (CERT + "  client-cert-auth: true", "has https"),
+        (CERT + "  trusted-ca-file: ca.pem", "has https"),
+        ("{side}-transport-security:\n  allowed-cn: [a]", "has https"),
+        (TLS + "  allowed-cn: [a]", "no certificate is required"),
+        (TLS + "  allowed-hostname: [a]", "no certificate is required"),
+        (TLS + "  crl-file: crl.pem", "no certificate is required"),
+        (TLS + "client-cert-auth: true", "is ignored"),
+        (TLS + "{start}trusted-ca-file: ca.pem", "is ignored"),
+        (TLS + "  {start}client_cert_auth: yes", "is ignored"),
+        (TLS + "  client-cert-auht: true", "is ignored"),
+        (TLS + "  ca-file: ca.pem", "is ignored"),
+        (TLS + "  client-cert-auth: true\n  client-cert-auth: false", "is ignored"),
+        (CHECKED + "  cert-allowed-cn: [a]", "is ignored"),
+        (CHECKED + "  client-crl-file: crl.pem", "is ignored"),
+        (CHECKED + CERT, "is ignored"),
+        (TLS + "---\n" + CHECKED, "is ignored"),
+        ("{side}_transport_security:\n  client-cert-auth: true", "is ignored"),
+    ],
+)
+def test_a_check_of_certificates_without_effect_is_refused(side, start, text, cause):
+    found = refusal(text.format(side=side, start=start))
+    assert (cause in found, f"check no {side}" in found, "(line " in found) == (True, True, True), found
+
+
+@SIDES
+@pytest.mark.parametrize(
+    "text",
+    [
+        CERT,
+        TLS + "  client-cert-auth: false\n  trusted-ca-file:\n  crl-file: ''\n  allowed-cn: []",
+        TLS + "{start}client-cert-auth: false\n{start}trusted-ca-file: ~\n{start}cert-file: a.pem",
+        TLS + "  client-cert-file: b.pem\n  client-key-file: b.key",
+        TLS + "  x-allowed-cn: [a]\nx-client-cert-auth: true\nx-{side}-transport-security: {{client-cert-auth: true}}",
+        CHECKED + "  allowed-cn: [a]\n  crl-file: crl.pem",
+        CHECKED + "{start}client-cert-auth: true",
+        CHECKED.replace("https://127.0.0.1:1", "http://127.0.0.1:2,https://127.0.0.1:1"),
+        TLS + "  trusted-ca-file: ca.pem\n  allowed-cn: [a]",
+        HTTPS + "tls: &tls {{cert-file: a, key-file: b, client-cert-auth: true}}\n{side}-transport-security: *tls",
+    ],
+)
+def test_a_healthy_file_that_resembles_these_starts(side, start, text):
+    assert isinstance(started(text.format(side=side, start=start)), RunServer)
+
+
+@SIDES
+def test_a_flag_or_variable_beside_a_file_is_refused_unless_the_file_has_the_protection(side, start):
+    variable = f"ETCD_{start.upper().replace('-', '_')}TRUSTED_CA_FILE"
+    assert "in f, once" in refusal(TLS.format(side=side), f"--{start}client-cert-auth")
+    assert variable in refusal(TLS.format(side=side), **{variable: "ca.pem"})
+    assert isinstance(started(TLS.format(side=side), f"--{start}client-cert-auth=false", **{variable: ""}), RunServer)
+    assert isinstance(started(CHECKED.format(side=side), f"--{start}client-cert-auth", **{variable: "x"}), RunServer)
+
+
+def test_every_setting_that_lists_or_verifies_is_refused_beside_a_file():
+    words = ("allowed", "trusted", "crl", "cert-auth", "whitelist", "password-")
+    for setting in (each.setting for each in DECLARED if any(word in each.setting.name for word in words)):
+        assert (
+            "is ignored" in refusal("name: a", **{setting.variable.replace(".", "_"): "1"})
+            if setting.flag
+            else Request(setting.file_key, "1", 1).meant
+        )
+
+
+def test_a_misspelt_variable_is_refused_but_none_of_a_client():
+    assert "is ignored" in refusal(None, ETCD_CLIENT_CERT_AUHT="true")
+    assert isinstance(started(None, ETCD_CA_FILE="a", ETCD_CLIENT_CERT="b", ETCD_TRUSTED_CA="c"), RunServer)
+
+
+def test_a_line_without_indentation_may_have_belonged_to_the_peers():
+    text = CHECKED.format(side="client") + TLS.format(side="peer") + "client-cert-auth: true"
+    assert "below peer-transport-security" in refusal(text)
+
+
+@pytest.mark.parametrize("key", ["listen-client-http-urls", "listen-metrics-urls"])
+def test_any_listener_for_clients_counts(key):
+    assert isinstance(started(CHECKED.format(side="client").replace("listen-client-urls", key)), RunServer)
+
+
+def test_the_peers_of_a_list_are_judged_by_the_own_seat():
+    text = CHECKED.removeprefix(HTTPS).format(side="peer") + "members: a=http://a:1,b=https://b:1,c=https://c:1"
+    assert "would check no peer" in refusal(text)
+    assert isinstance(started(text, host_name="b"), RunServer)
+    assert isinstance(started(text, host_name="the-operators-laptop"), RunServer)
+
+
+def test_the_clients_of_a_list_are_judged_once_their_urls_are_known():
+    """The tutorial creates the certificates from the common part of the members' files."""
+    text = CHECKED.removeprefix(HTTPS).format(side="client") + "members: a=http://a:1\n"
+    assert isinstance(started(text, host_name="laptop"), RunServer)
+    assert "would check no client" in refusal(text)
+    assert "would check no client" in refusal(text + "listen-client-urls: http://0.0.0.0:2", host_name="laptop")
+
+
+def test_allowed_peers_need_a_required_certificate_also_in_a_cluster_with_tls():
+    text = TLS.format(side="peer") + "  allowed-cn: [b]\ninitial-cluster: b=https://b:1"
+    assert "no certificate is required" in refusal(text)
+
+
+def test_a_ca_also_serves_to_connect_to_peers():
+    text = CERT.format(side="peer") + "  trusted-ca-file: ca.pem\n"
+    assert isinstance(
+        started(text + "  allowed-cn: [b]\ninitial-cluster: default=http://localhost:2380,b=https://b:1"), RunServer
+    )
+    assert isinstance(started(text + "  client-cert-auth: true\nproxy: 'on'"), RunOldProxy)
+
+
+def test_a_password_setting_without_a_value_still_asks_for_authentication():
+    key, variable = "initial-root-password-file", {"ETCD_INITIAL_ROOT_PASSWORD_FILE": ""}
+    forms = [started(f"{key}:"), started(f"{key}: ''"), started(None, f"--{key}="), started(None, **variable)]
+    forms += [started("name: a", f"--{key}="), started("name: a", **variable)]
+    assert {each.config.own.initial_root_password_file for each in forms} == {NO_PASSWORD_FILE}
+    assert started(f"{key}: p", **variable).config.own.initial_root_password_file == "p"
+    assert started("name: a").config.own.initial_root_password_file == ""
+
+
+def test_a_shortest_password_without_a_value_is_refused():
+    assert "any length" in refusal("auth-password-characters-min:")
+    assert "any length" in refusal(None, ETCD_AUTH_PASSWORD_CHARACTERS_MIN="")
+    assert isinstance(started("auth-password-characters-min: 0"), RunServer)
+
+
+@pytest.mark.parametrize("text", ["", " \n", "---\n", "null\n", "{}"])
+def test_an_empty_file_is_refused_but_not_one_of_comments(text):
+    assert "the file is empty" in refusal(text)
+    assert isinstance(started(f"#name: a\n{text}"), RunServer)
