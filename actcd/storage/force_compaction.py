@@ -9,7 +9,9 @@ deletions of keys that do not exist.
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
+from itertools import islice, takewhile
+from operator import eq
+from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -21,18 +23,37 @@ MARK_EVERY_BYTES = 1 << 20
 """Half the size of a table."""
 
 PREFIX_BYTES_MAX = 64
-"""Maximum length of a marker's distinguishing prefix. Without a limit, splitting might never end if a single value is
-larger than MARK_EVERY_BYTES."""
+"""Maximum length of a marker's distinguishing prefix, beyond the one that its whole range shares. Without a limit,
+splitting might never end if a single value is larger than MARK_EVERY_BYTES."""
+
+
+class Merge(NamedTuple):
+    """The range of one merge, which cannot be cancelled, and the markers to write before it."""
+
+    start: bytes
+    stop: bytes
+    markers: list[bytes]
+
+
+def merges_of(size_of: SizeOf, start: bytes, stop: bytes, size_bytes: int) -> Iterator[Merge]:
+    """Yield merges that cover [start, stop) in ascending order, each with tables of about *size_bytes* at most."""
+    markers, count = compaction_markers(size_of, start, stop), max(size_bytes // MARK_EVERY_BYTES, 1)
+    own = list(islice(markers, count))
+    while following := list(islice(markers, count)):
+        yield Merge(start, following[0], own)
+        start, own = following[0], following
+    yield Merge(start, stop, own)
 
 
 def compaction_markers(size_of: SizeOf, start: bytes, stop: bytes) -> Iterator[bytes]:
     """Return unused keys in ascending order, with at least one in every MARK_EVERY_BYTES of [start, stop)."""
-    unused = os.urandom(16)
+    shared_count = len(list(takewhile(bool, map(eq, start, stop))))
+    unused, length_max = os.urandom(16), shared_count + PREFIX_BYTES_MAX
     parts = [(start, stop)]
     while parts:
         start, stop = parts.pop()
-        middle = midpoint(start, stop)
-        if len(middle) <= PREFIX_BYTES_MAX and size_of(start, stop) > MARK_EVERY_BYTES:
+        middle = midpoint(start, stop)[:length_max]
+        if start < middle < stop and size_of(start, stop) > MARK_EVERY_BYTES:
             parts += [(middle, stop), (start, middle)]
         else:
             yield start + unused

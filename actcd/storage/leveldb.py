@@ -15,28 +15,45 @@ from __future__ import annotations
 
 from collections import deque
 from contextlib import suppress
-from itertools import chain, islice, pairwise, takewhile
+from itertools import chain, islice, takewhile
 from threading import Lock
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.data_size import size_of_record
-from actcd.core.mvcc.key_encoding import CURRENT, DEAD, HISTORY, LAYOUT, RECORDS, after, record_start
+from actcd.core.mvcc.key_encoding import (
+    CURRENT,
+    DEAD,
+    DERIVED_END,
+    DERIVED_START,
+    HISTORY,
+    LAYOUT,
+    RECORDS,
+    after,
+    record_start,
+)
 from actcd.core.mvcc.record import POINTER_TAG
+from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
 from actcd.core.mvcc.upkeep.revived_rows import needs_check
 from actcd.core.progress import ReportProgress, counted, ignore_progress
+from actcd.core.sizes import human_size
+from actcd.files.errors import DISK_FULL_ERRNOS, finds_space
 from actcd.files.filesystem import DISK
+from actcd.files.unfinished import tidy
 from actcd.storage import plyvel
-from actcd.storage.force_compaction import compaction_markers
+from actcd.storage.deleted_rows import ROW_OVERHEAD_BYTES
+from actcd.storage.force_compaction import merges_of
 from actcd.storage.hard_links import HardLinks
+from actcd.storage.leveldb_batch import Piece
 from actcd.storage.leveldb_errors import store_error, store_errors
 from actcd.storage.leveldb_files import logs_in
-from actcd.storage.leveldb_opening import ReopeningWriter
-from actcd.storage.leveldb_scans import LAST_KEY, keys_between
-from actcd.storage.leveldb_writer import BEHIND_LAST_KEY, SPARE_BYTES_MIN
+from actcd.storage.leveldb_opening import ReopeningWriter, opening_bytes
+from actcd.storage.leveldb_scans import BEHIND_LAST_KEY, LAST_KEY, keys_between
+from actcd.storage.leveldb_writer import SPARE_BYTES_MIN
+from actcd.storage.listing import TABLE_SUFFIX
 from actcd.storage.original_files import OriginalFiles
 from actcd.storage.pace import Pace
-from actcd.storage.records.cleaning import LATE_SHARE, choose, rewrite, tolerated_garbage_share
+from actcd.storage.records.cleaning import LATE_SHARE, TIGHT_FULLNESS, choose, rewrite, tolerated_garbage_share
 from actcd.storage.records.log import RecordLog
 from actcd.storage.records.manifest import (
     GARBAGE,
@@ -59,14 +76,17 @@ if TYPE_CHECKING:
 
 RECORDS_FOLDER: Final = "records"
 
-_MERGED_MAX_BYTES: Final = 26 << 20
-"""Maximum size of a merge below LevelDB's level 0: a table and the ten to twelve overlapping ones of the next level."""
-
 _FIRST_KEY: Final = b""
 _LIVE_END_KEY: Final = after(CURRENT)
 """Key of the row that ends scans of live rows."""
-_MARKERS_PER_MERGE: Final = 256
-"""A merge cannot be cancelled, so a large range is merged in several calls of at most this many MiB."""
+_DEFRAGMENTED_BYTES: Final = 256 << 20
+"""A merge cannot be cancelled, so a defragmentation merges at most this much at a time."""
+_REBUILD_SPARE_BYTES: Final = 64 << 20
+"""Space for LevelDB's log and merges while the derived rows are built again."""
+_REBUILT_SHARE_MAX: Final = 0.8
+"""A start on a full disk rebuilds the derived rows if all rows are less than this part of LevelDB's files."""
+_FINISHED_GARBAGE_BYTES_MIN: Final = 1 << 20
+"""The last record file is not completed early for less garbage than this."""
 _REMOVED_PER_BATCH: Final = 1000
 _UNMERGED_MIN: Final = 50_000
 """Minimum number of deleted history rows that causes a merge. An iterator steps over this many in 8 ms."""
@@ -99,6 +119,8 @@ class LevelDbBackend(ReopeningWriter):
         self._cleaning = Lock()
         """Guards the retired files of the record log, and a run of files from its choice until its replacement: a
         defragmentation and the collection of garbage run on two threads."""
+        self._cleaned_bytes = 0
+        """Size of the record file that is being written by a rewrite. Guarded by _cleaning."""
 
     def load(self) -> None:
         """Check the layout, and open the record log. Raises StorageError, OSError or DamagedRecord."""
@@ -124,22 +146,45 @@ class LevelDbBackend(ReopeningWriter):
             self._original.release()
             self._original = None
             self.log.tidy()
+            tidy(self._directory)
+            if not self._has_room_to_merge(self._merging_bytes()) and self._gains_by_rebuild():
+                finds_space(self.drop_derived_rows)
+
+    def _gains_by_rebuild(self) -> bool:
+        """Return whether new rows would be smaller than LevelDB's files, and the disk has room to build them. Slow."""
+        if self._has_old_records:  # they would be copied
+            return False
+        rows = self.scan_rows(_FIRST_KEY, LAST_KEY)
+        size_bytes = sum(len(key) + len(value) + ROW_OVERHEAD_BYTES for key, value in rows)
+        files_bytes = self._files.size_bytes(TABLE_SUFFIX) + self._logs_bytes()
+        needed_bytes = size_bytes + min(size_bytes, _REBUILD_SPARE_BYTES)
+        return size_bytes < _REBUILT_SHARE_MAX * self._rows_bytes() and self._has_room(needed_bytes - files_bytes)
+
+    def drop_derived_rows(self) -> None:
+        """See Backend. LevelDB is replaced, because deleting the rows would first take as much space again."""
+        own_rows = [(REBUILD_MARK, b""), (_LIVE_END_KEY, b""), (LAST_KEY, b"")]
+        self._replace_rows(
+            chain(self.scan_rows(_FIRST_KEY, DERIVED_START), self.scan_rows(DERIVED_END, LAST_KEY), own_rows)
+        )
+        self._is_tight = True  # the rebuild writes and deletes a live row for each deleted key
 
     def _delete_rows(self, keys: Iterator[bytes], pace: Pace | None = None) -> None:
         while some := list(islice(keys, _REMOVED_PER_BATCH)):
             self.check_cancelled()
-            rows = self._source.write_batch()
+            piece = Piece(self.empty_rows())
             for key in some:
-                rows.delete(key)
+                piece.delete(key)
             with self._writing:
-                self._expect_room(rows.approximate_size())
-                self._write_rows(rows)
+                self._expect_room(piece.size_bytes)
+                self._write_piece(piece)
             if pace is not None:
                 pace.rest()
 
     def _row_keys(self, start: bytes, stop: bytes) -> Iterator[bytes]:
-        """Return the keys of LevelDB's rows as they are now."""
-        return keys_between(self._source, start, stop)
+        """Yield the keys of LevelDB's rows, each with a short-lived iterator, which would keep replaced tables."""
+        while some := list(islice(keys_between(self._source, start, stop), _REMOVED_PER_BATCH)):
+            yield from some
+            start = some[-1] + b"\x00"
 
     def live_row(self, at: bytes) -> bytes:
         """Return the live row that refers to the record *at*."""
@@ -197,15 +242,9 @@ class LevelDbBackend(ReopeningWriter):
         return tables_bytes + self._files.size_bytes(".log")
 
     def rewriting_bytes(self) -> int:
-        """Return how much of the store LevelDB may rewrite at any time."""
+        """Return how much of the store may be rewritten at any time."""
         # LevelDB merges a level when it is full, or after many unsuccessful reads.
-        levels = [line.split() for line in self._source.get_property(b"leveldb.stats").decode().splitlines()[3:]]
-        # The statistics are rounded to whole MiB, so one more is an upper bound.
-        tables_bytes = {int(level): (int(size_mib) + 1) * 2**20 for level, files, size_mib, *_ in levels if int(files)}
-        level_0_bytes, level_1_bytes = tables_bytes.pop(0, 0), tables_bytes.get(1, 0)
-        # tables of level 0 overlap with all of level 1
-        merged_bytes = level_0_bytes + level_1_bytes if level_0_bytes else 0
-        return max(merged_bytes, min(sum(tables_bytes.values()), _MERGED_MAX_BYTES))
+        return self._levels().rewriting_bytes() + self._cleaned_bytes
 
     def compact(self, start: bytes | None = None, stop: bytes | None = None) -> None:
         """Merge the tables of a range, and delete the files that this replaces. Raises OSError on a full disk."""
@@ -222,12 +261,8 @@ class LevelDbBackend(ReopeningWriter):
     def _merge_range(self, start: bytes, stop: bytes) -> None:
         """Rewrite all tables of a range without their deleted rows."""
         self._write_tables()
-        markers = list(compaction_markers(self._source.approximate_size, start, stop))
-        self._delete_rows(iter(markers))
-        for first, end in pairwise([start, *markers[_MARKERS_PER_MERGE::_MARKERS_PER_MERGE], stop]):
-            self.check_cancelled()
-            self._merge(first, end)
-            self._check_merges()
+        for merge in merges_of(self._tables_bytes, start, stop, _DEFRAGMENTED_BYTES):
+            self._merge_marked(merge)
 
     def _outwait_snapshots(self) -> None:
         """Wait briefly for the end of the open snapshots, which keep replaced files, and delete such record files."""
@@ -245,40 +280,50 @@ class LevelDbBackend(ReopeningWriter):
             if not self._clean(0.0):
                 break
 
-    def _finish_last_file(self) -> None:
-        """Complete the last record file if it has garbage, because only complete files are cleaned."""
-        segments = self.log.segments
-        if segments and segments[-1].dead.records_count and self.log.roll(_ROLL_TIMEOUT_S) == segments[-1].number:
-            with self._writing:
-                segments[-1].finish()
+    def _finish_last_file(self, garbage_share: float = 0.0, garbage_bytes: int = 1) -> None:
+        """Complete the last record file if it has this much garbage, because only complete files are cleaned."""
+        for last in self.log.segments[-1:]:
+            is_due = last.size_bytes - last.live_bytes >= max(garbage_share * last.size_bytes, garbage_bytes)
+            if is_due and not last.is_complete and self.log.roll(_ROLL_TIMEOUT_S) == last.number:
+                with self._writing:
+                    last.finish()
 
-    def _clean(self, garbage_share: float, dying: Collection[int] = ()) -> bool:
+    def _clean(self, garbage_share: float, dying: Collection[int] = (), *, is_urgent: bool = False) -> bool:
         """Rewrite some record files without their deleted records. Return False if there was nothing to do."""
         with self._cleaning:
             free_bytes = DISK.free_bytes(self._directory)
             with self._writing:
                 listed = list(takewhile(lambda segment: segment not in self._unlisted, self.log.segments))
                 run = choose(listed, garbage_share, free_bytes, dying)
-            cleaned = bool(run) and self._rewrite(run)
-            del listed[:], run[:]  # files are deleted only after their last reference
+                del listed[:]
+            self._cleaned_bytes = sum([segment.live_bytes for segment in run])
+            try:
+                is_cleaned = bool(run) and self._finds_room(self._cleaned_bytes)
+                if is_cleaned:
+                    self._rewrite(run, is_urgent=is_urgent)
+            finally:
+                self._cleaned_bytes = 0
             self.log.delete_obsolete()
-            return cleaned
+            return is_cleaned
 
     def _marks(self, run: list[RecordSegment]) -> Iterator[bytes]:
         """Return the marks of the removed records in neighbouring files."""
         return self._row_keys(DEAD + record_start(run[0].first)[1:], DEAD + record_start(run[-1].last + 1)[1:])
 
-    def _rewrite(self, run: list[RecordSegment]) -> bool:
-        """Replace the files of *run* by one. Return False if the disk has no room for it."""
-        if not self._has_room(sum([segment.live_bytes for segment in run])):
-            return False
-        with self._writing:  # no batch may remove records between reading the marks and their size
-            marks, used_marks, marked = self._marks(run), self._marks(run), _garbage_in(run)
+    def _rewrite(self, run: list[RecordSegment], *, is_urgent: bool) -> None:
+        """Replace the files of *run* by one, and empty that list. Batches may remove more records meanwhile."""
         late_count = self.log.written_count + LATE_SHARE * sum(map(len, run))
-        pace = Pace(self.check_cancelled, lambda: self.log.written_count > late_count)
-        made = rewrite(self.log, run, map(place_of_key, marks), pace.rest)
+        pace = Pace(self.check_cancelled, lambda: is_urgent or self.log.written_count > late_count)
+        made = rewrite(self.log, run, map(place_of_key, self._marks(run)), pace.rest)
+        marks = self._marks(run)
+        self._replace_files(run, made)
+        del run[:]  # files are deleted only after their last reference
+        self.log.delete_obsolete()
+        self._delete_rows(_without_records(marks, made), pace)
+
+    def _replace_files(self, run: list[RecordSegment], made: RecordSegment) -> None:
         with self._writing:
-            made.dead = _garbage_in(run).minus(marked)
+            made.dead = made.frames.minus(_live_in(run))
             rows = self._source.write_batch()
             for segment in run:
                 for key in segment.row().encode():
@@ -294,8 +339,6 @@ class LevelDbBackend(ReopeningWriter):
         self.empty_log()  # if LevelDB's log is lost, its tables must name no deleted file
         self.sync()
         self.log.retire(run)
-        self._delete_rows(used_marks, pace)
-        return True
 
     def empty_log(self) -> None:
         """See Backend. The new table may start a merge, which needs room, too."""
@@ -308,8 +351,9 @@ class LevelDbBackend(ReopeningWriter):
         self._folder.expect_in_place()
         self._hard_links.update()
 
-    def collect_garbage(self, fullness: float = 0.0) -> None:
-        """Clean a part of the record log, drop deleted history rows, and keep LevelDB's own files short."""
+    def collect_garbage(self, fullness: float = 0.0, *, lacks_space: bool = False) -> None:
+        """Clean a part of the record log, drop deleted rows, and keep LevelDB's own files short."""
+        self._is_tight = fullness >= TIGHT_FULLNESS
         if self.has_failed or self.wants_renewal:  # reopen() would have to wait
             return
         self._folder.expect_in_place()
@@ -317,13 +361,18 @@ class LevelDbBackend(ReopeningWriter):
             dying, self._dying = self._dying, set()
             unmerged_count = self._unmerged_count
         with self._gate:
-            self._clean(tolerated_garbage_share(fullness), dying)
+            garbage_share = tolerated_garbage_share(fullness, lacks_space=lacks_space)
+            if self._is_tight:
+                self._finish_last_file(garbage_share, _FINISHED_GARBAGE_BYTES_MIN)
+            self._clean(garbage_share, dying, is_urgent=lacks_space)
             history_bytes = self._source.approximate_size(HISTORY, after(HISTORY))
             is_due = unmerged_count >= max(_UNMERGED_MIN, history_bytes // _MERGED_BYTES_PER_ROW)
             if is_due and self._has_room(history_bytes + self._files.size_bytes(".log")):
                 with self._writing:
                     self._unmerged_count = 0
                 self.compact(HISTORY, after(HISTORY))
+            elif self._is_tight:
+                self._merge_due(lacks_space=lacks_space)
             self._shorten_log()
         self._check_bookkeeping()
 
@@ -331,8 +380,12 @@ class LevelDbBackend(ReopeningWriter):
         sizes = self._log_sizes
         sizes.append(self._files.size_bytes(".log"))
         is_slow = len(sizes) == sizes.maxlen and max(sizes) - min(sizes) < _SLOW_GROWTH_BYTES
-        if is_slow and sizes[-1] > _REPLAYED_BYTES_MAX and DISK.free_bytes(self._directory) > SPARE_BYTES_MIN:
-            self._write_tables()
+        is_long = sizes[-1] > _REPLAYED_BYTES_MAX
+        if is_slow and is_long and (self._is_tight or DISK.free_bytes(self._directory) > SPARE_BYTES_MIN):
+            self.empty_log()
+        elif is_slow and self._is_tight:
+            sizes.clear()  # a lasting iterator causes one attempt per second
+            self._delete_replaced_tables()
 
     def close(self) -> None:
         """Wait for the jobs of other threads, which are cancelled, empty LevelDB's log, and close the database."""
@@ -372,7 +425,9 @@ def open_leveldb(
         if "LOCK" not in str(error):  # with that error, the files belong to another process
             original.restore()
         original.close()
-        raise failure from failure.__cause__
+        if isinstance(cause := failure.__cause__, OSError) and cause.errno in DISK_FULL_ERRNOS:
+            failure = StorageError(f"{failure}. It needs {human_size(opening_bytes(directory))} of free space to open")
+        raise failure from cause
     except StorageError:
         original.restore()
         raise
@@ -390,8 +445,15 @@ def open_leveldb(
     return backend
 
 
-def _garbage_in(run: list[RecordSegment]) -> Garbage:
-    garbage = Garbage()
+def _live_in(run: list[RecordSegment]) -> Garbage:
+    live = Garbage()
     for segment in run:
-        garbage = garbage.plus(segment.dead)
-    return garbage
+        live = live.plus(segment.frames).minus(segment.dead)
+    return live
+
+
+def _without_records(marks: Iterator[bytes], segment: RecordSegment) -> Iterator[bytes]:
+    """Yield the *marks* whose records are not in *segment*."""
+    for mark in marks:
+        if segment.find(*place_of_key(mark)) < 0:
+            yield mark

@@ -131,6 +131,17 @@ def live_files(manifest: Path) -> tuple[LiveFiles, LiveFiles]:
     return before, after
 
 
+def named_tables(manifest: Path) -> set[int]:
+    """Return the numbers of all tables in *manifest*, also of deleted ones. Raises like live_files()."""
+    named: set[int] = set()
+    with open_file(manifest) as file:
+        for record, _ in _read_records(file):
+            change = LiveFiles()
+            change.apply(record)
+            named.update(change.table_sizes)
+    return named
+
+
 def manifest_of(table_numbers: range, table_bytes: int) -> bytes:
     """Return the MANIFEST of a database with these tables in its last level, where LevelDB never merges them."""
     fields = [bytes([_LOG_NUMBER, 0, _LAST_SEQUENCE, 0, _NEXT_FILE]) + varint(table_numbers.stop)]

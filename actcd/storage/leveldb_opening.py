@@ -6,29 +6,33 @@ bookkeeping (storage/bookkeeping.py). Unwritten batches and open snapshots (stor
 
 from __future__ import annotations
 
+from contextlib import closing, contextmanager
 from functools import partial
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, LAYOUT, after
+from actcd.core.mvcc.upkeep.rebuild import batches
 from actcd.files.datasync import sync_path
 from actcd.files.errors import finds_space
-from actcd.files.filesystem import files_in
+from actcd.files.filesystem import DISK, files_in
 from actcd.files.held_folder import HeldFolder
 from actcd.files.preallocation import can_allocate
+from actcd.files.unfinished import unfinished_folder
 from actcd.storage import plyvel
 from actcd.storage.bookkeeping import Bookkeeping
 from actcd.storage.cursors import Cursors
 from actcd.storage.leveldb_mappings import use_up_mappings
 from actcd.storage.leveldb_reader import LevelDbSnapshot
 from actcd.storage.leveldb_repair import repair
-from actcd.storage.leveldb_scans import LAST_KEY
+from actcd.storage.leveldb_replacement import begin_replacement, delete_unfinished, finish_replacement, unfinished_bytes
+from actcd.storage.leveldb_scans import BEHIND_LAST_KEY, LAST_KEY
 from actcd.storage.leveldb_writer import LevelDbWriter, disk_full, is_disk_full
 from actcd.storage.listing import Listing
 from actcd.storage.schema import StorageError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable, Iterator
     from pathlib import Path
 
     from actcd.core.mvcc.backend import Reader
@@ -36,9 +40,9 @@ if TYPE_CHECKING:
 WRITE_BUFFER_SIZE_BYTES: Final = 16 << 20
 """Size of LevelDB's table in memory. It also limits the log that is read when the store is opened after a crash."""
 BLOCK_CACHE_SIZE_BYTES: Final = 8 << 20
-BLOCK_SIZE_BYTES: Final = 2 << 10
-"""Size of a table's blocks: half of LevelDB's default. A lookup that misses the cache reads and verifies a whole
-block."""
+BLOCK_SIZE_BYTES: Final = 4 << 10
+"""Size of a table's blocks. A lookup that misses the cache reads and verifies a whole block. Smaller ones would
+repeat long keys, because each begins with a whole key, and has one in the table's index."""
 BLOOM_FILTER_BITS_PER_KEY: Final = 10
 """These bits give one false positive in a hundred, so that most puts of new keys read no table."""
 OPEN_FILES_MAX: Final = 512
@@ -61,12 +65,13 @@ class ReopeningWriter(LevelDbWriter):
     def __init__(self, directory: Path, make_room: Callable[[], None], *, durable: bool) -> None:
         folder = HeldFolder(directory)
         super().__init__(_open_database(folder, durable=durable), folder, make_room, durable=durable)
-        self._files = Listing(directory)
         self._cursors = Cursors(directory, self._gate)
         self._bookkeeping = Bookkeeping(directory)
         self.wants_renewal = False
         self._prepared_count = -1
         """The number of writes that the last prepare_renewal() has made durable."""
+        self._unfinished_bytes = 0
+        """The space that opening LevelDB again frees first, if the disk is too full otherwise."""
 
     def snapshot(self) -> Reader:
         """Return a snapshot of the store. Its contents use disk space until it is dropped."""
@@ -118,7 +123,33 @@ class ReopeningWriter(LevelDbWriter):
     def prepare_reopen(self) -> None:
         """See Backend. The copies leave the space that LevelDB needs to open."""
         if self.has_failed:
+            is_enough = self._has_room_to_merge(opening_bytes(self._directory))  # with less, it would fail again
+            self._unfinished_bytes = unfinished_bytes(self._directory) if is_enough else 0
             self._cursors.copy_older(self._writes_count, partial(self._expect_spare, self._reopen_bytes()))
+
+    def _has_room_to_merge(self, more_bytes: int = 0) -> bool:
+        """Return whether a merge and *more_bytes* fit. The unfinished tables of an earlier attempt count as free."""
+        size_bytes = self._merging_bytes() + more_bytes
+        return self._has_room(size_bytes) or self._has_room(size_bytes - unfinished_bytes(self._directory))
+
+    def _replace_rows(self, rows: Iterable[tuple[bytes, bytes]]) -> None:
+        """Durably replace all of LevelDB's rows, with space only for the new ones. No other thread may use it."""
+        parts = []
+        for some in batches(rows):
+            parts.append(self.empty_rows())
+            for key, value in some:
+                parts[-1].put(key, value)
+        self._source.close()
+        try:
+            delete_unfinished(self._directory)
+            with _full_disk_errors(self._directory), unfinished_folder(self._directory) as folder:
+                begin_replacement(self._directory, folder)
+                _fill_database(folder, parts)
+                finish_replacement(self._directory, folder)
+        finally:
+            self.has_failed = True
+            self._open_again()
+            self._use_opened()
 
     def _expect_spare(self, size_bytes: int) -> None:
         self.check_cancelled()
@@ -136,7 +167,7 @@ class ReopeningWriter(LevelDbWriter):
         return self._has_room(size_bytes) and can_allocate(self._directory, size_bytes, _REOPEN_FILES)
 
     def _reopen_bytes(self) -> int:
-        return 2 * self._files.size_bytes(".log") + _REOPEN_BYTES
+        return max(opening_bytes(self._directory) - self._unfinished_bytes, 0)
 
     def _reopen(self) -> None:
         """Close and open LevelDB. If another program has taken the space, block all reads until there is some."""
@@ -155,10 +186,14 @@ class ReopeningWriter(LevelDbWriter):
                 f"the disk has lost writes to LevelDB's log in {self._directory}. Start this member again: it then "
                 "repeats them from the write-ahead log"
             )
+        self._use_opened()
+
+    def _use_opened(self) -> None:
         for batch in self._unwritten:
-            batch.move(self._source.write_batch())
+            batch.move()
         self._cursors.renew(self._iterator)
         self._bookkeeping = Bookkeeping(self._directory)
+        self._unfinished_bytes = 0
         self.openings_count += 1
         self.has_failed = False
 
@@ -168,12 +203,8 @@ class ReopeningWriter(LevelDbWriter):
 
     def _open_again(self) -> None:
         self._folder.expect_in_place()
-        try:
+        with _full_disk_errors(self._directory):
             self._source = _open_database(self._folder, durable=self._durable, is_clean=not self.has_failed)
-        except plyvel.IOError as error:
-            if not is_disk_full(error):
-                raise
-            raise disk_full(self._directory) from error
 
     def _close_database(self) -> None:
         """Close LevelDB, and drop all of its objects: freeing them at the interpreter's exit can raise an error."""
@@ -185,12 +216,40 @@ class ReopeningWriter(LevelDbWriter):
             self._unwritten.pop().release()
 
 
+def opening_bytes(directory: Path) -> int:
+    """Return the free space that LevelDB needs to open."""
+    return 2 * Listing(directory).size_bytes(".log") + _REOPEN_BYTES
+
+
+@contextmanager
+def _full_disk_errors(directory: Path) -> Iterator[None]:
+    """Raise LevelDB's error of a full disk as OSError."""
+    try:
+        yield
+    except plyvel.IOError as error:
+        if not is_disk_full(error):
+            raise
+        raise disk_full(directory) from error
+
+
+def _fill_database(folder: Path, parts: list[Any]) -> None:
+    """Write the rows of another database's batches to synced tables of the one in *folder*."""
+    with closing(HeldFolder(folder)) as held, closing(_open_database(held, durable=False, is_clean=True)) as database:
+        for part in parts:
+            with database.write_batch() as rows:
+                rows.append(part)
+        database.compact_range(start=BEHIND_LAST_KEY, stop=BEHIND_LAST_KEY)
+        database.write_batch().write()  # raises the error of the last table
+
+
 def _open_database(folder: HeldFolder, *, durable: bool, is_clean: bool = False) -> plyvel.DB:
     """Open LevelDB. Unless it was just closed and *is_clean*, first repair what a power loss or full disk has torn."""
     directory = folder.path
     use_up_mappings(directory.parent)
     if not is_clean:
         repair(directory)
+        if DISK.free_bytes(directory) < opening_bytes(directory):
+            delete_unfinished(directory)
     database = plyvel.DB(
         folder.lasting_path(),  # its merges create and delete files at any time
         create_if_missing=not is_clean,

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 LAST_KEY: Final = b"\xff"
 """Key of the last row."""
+BEHIND_LAST_KEY: Final = b"\xff" * 8
 
 
 def ended_early() -> NoReturn:

@@ -3,6 +3,9 @@
 A batch that finds the disk full raises OSError, and can be written again. LevelDB accepts no writes after one of its
 own has failed, until it is opened again. So the free space is checked first, which fails only if another program takes
 it at that moment.
+
+While space is tight, a batch with many deletions also does a share of the merges that free their space. So deletions
+cannot outrun these merges.
 """
 
 from __future__ import annotations
@@ -11,29 +14,34 @@ import errno
 import os
 from contextlib import nullcontext, suppress
 from threading import Lock, RLock
+from time import sleep
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.core.mvcc.backend import JobCancelled
-from actcd.core.mvcc.key_encoding import DEAD
 from actcd.core.mvcc.open_snapshots import OpenSnapshots
+from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
 from actcd.files.datasync import sync_path
 from actcd.files.errors import DISK_FULL_ERRNOS
 from actcd.files.filesystem import DISK
 from actcd.storage import plyvel
 from actcd.storage.gate import Gate
+from actcd.storage.leveldb_batch import LevelDbBatch
 from actcd.storage.leveldb_files import logs_in
-from actcd.storage.leveldb_reader import RECORDS_PREFIX, LevelDbReader
-from actcd.storage.records.places import place_of_key
+from actcd.storage.leveldb_levels import Levels
+from actcd.storage.leveldb_reader import LevelDbReader
+from actcd.storage.leveldb_scans import BEHIND_LAST_KEY
+from actcd.storage.listing import TABLE_SUFFIX, Listing
+from actcd.storage.merge_plan import MergePlan
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
 
     from actcd.files.held_folder import HeldFolder
+    from actcd.storage.force_compaction import Merge
+    from actcd.storage.leveldb_batch import Piece
     from actcd.storage.records.log import FrameBatch
     from actcd.storage.records.segment import RecordSegment
-
-BEHIND_LAST_KEY: Final = b"\xff" * 8
 
 LARGE_BATCH_BYTES: Final = 4 << 20
 """Before a larger batch, LevelDB's memory is written to a table. Otherwise open iterators would step over each of the
@@ -47,57 +55,11 @@ _COPIES_OF_A_ROW: Final = 2
 """A row is in LevelDB's log and in its first table at the same time."""
 _SLACK_BYTES: Final = 64 << 10
 """Space for partly used blocks and for the MANIFEST."""
-
-
-class LevelDbBatch:
-    """Rows for LevelDB, and frames for the record log."""
-
-    def __init__(self, backend: LevelDbWriter, rows: Any) -> None:
-        self.written = False
-        self.frames: list[FrameBatch] = []
-        """The frames that are not written yet."""
-        self.removed: list[tuple[int, int]] = []
-        """The places of removed records."""
-        self._backend = backend
-        self.rows: Any = rows
-        self._put_row: Any = rows.put
-
-    def put(self, key: bytes, value: bytes) -> None:
-        """Set *key*."""
-        if key[0] == RECORDS_PREFIX:
-            self.put_record(key, value)
-        else:
-            self._put_row(key, value)
-
-    def put_record(self, at: bytes, kv: bytes) -> bytes:
-        """Set the record key *at*, and return the live row that refers to it."""
-        return self._backend.log.add(self.frames, at, kv)
-
-    def delete(self, key: bytes) -> None:
-        """Delete *key*."""
-        if key[0] == RECORDS_PREFIX and (place := place_of_key(key))[0] >= self._backend.log_start:
-            self._put_row(DEAD + key[1:], b"")
-            self.removed.append(place)
-        else:
-            self.rows.delete(key)
-
-    def write(self, *, sync: bool = False) -> None:
-        """Write the changes: all of them or, after an error or a crash, none."""
-        if not self.written:
-            self._backend.write_batch(self)
-            self.written = True
-            self.release()
-        if sync:
-            self._backend.sync()
-
-    def move(self, rows: Any) -> None:
-        """Continue in the empty batch *rows* of a database that was opened again."""
-        rows.append(self.rows)
-        self.rows, self._put_row = rows, rows.put
-
-    def release(self) -> None:
-        """Drop LevelDB's batch, which keeps its memory and its database."""
-        self.rows = self._put_row = None
+DELETED_BYTES_PER_MERGE = 2 << 20
+"""While space is tight, batches do one due merge for this size of deletions."""
+_TABLES_PER_WHOLE_BATCH: Final = 8
+"""While space is tight, a batch is written in pieces if it exceeds this part of LevelDB's tables."""
+_POLL_S: Final = 0.02
 
 
 class LevelDbWriter(LevelDbReader):
@@ -116,6 +78,7 @@ class LevelDbWriter(LevelDbReader):
         self._durable = durable
         self._folder = folder
         self._directory = folder.path
+        self._files = Listing(folder.path)
         self._failed_logs: set[Path] = set()
         """LevelDB's logs whose sync has failed. Guarded by _syncing."""
         self._syncing = Lock()
@@ -137,10 +100,19 @@ class LevelDbWriter(LevelDbReader):
         Guarded by _writing."""
         self._unmerged_count = 0
         """Number of history rows that were deleted since the history was last merged. Guarded by _writing."""
+        self._is_tight = False
+        """Whether the files are near the quota, or near the size that the disk allows."""
+        self._plan = MergePlan(self._tables_bytes)
+        """Guarded by _writing."""
+        self._deleted_bytes = 0
+        """Size of the deletions for which batches have done no merge yet."""
+
+    def empty_rows(self) -> Any:
+        return self._source.write_batch()
 
     def batch(self) -> LevelDbBatch:
         """Return an empty batch."""
-        batch = LevelDbBatch(self, self._source.write_batch())
+        batch = LevelDbBatch(self)
         self._unwritten.add(batch)
         return batch
 
@@ -148,7 +120,7 @@ class LevelDbWriter(LevelDbReader):
         """Write *changes* as one batch. Raises OSError if the disk is full."""
         self.check_cancelled()
         with self._gate:
-            batch = LevelDbBatch(self, self._source.write_batch())
+            batch = LevelDbBatch(self)
             for key, value in changes:
                 if value is None:
                     batch.delete(key)
@@ -157,28 +129,126 @@ class LevelDbWriter(LevelDbReader):
             batch.write(sync=sync)
 
     def write_batch(self, batch: LevelDbBatch) -> None:
+        """Write *batch*, or its rest after an OSError."""
+        with self._gate:
+            if not batch.is_head_written:
+                self._write_head(batch)
+            while batch.pieces:
+                self.check_cancelled()
+                piece = batch.pieces[0]
+                self._free_room(_COPIES_OF_A_ROW * piece.size_bytes)
+                with self._writing:
+                    self._expect_room(_COPIES_OF_A_ROW * piece.size_bytes)
+                    self._write_piece(piece)
+                batch.pieces.popleft().release()
+            self._unwritten.discard(batch)
+
+    def _write_head(self, batch: LevelDbBatch) -> None:
         """Write the records first, so that after a power loss no row refers to a missing one."""
-        is_large = batch.rows.approximate_size() > LARGE_BATCH_BYTES
-        if is_large and self.open_snapshots.count and self._has_room(_TABLE_BYTES_MAX):
+        head, frames_bytes = batch.head, sum([len(each.frames) for each in batch.frames])
+        is_whole = len(batch.pieces) <= 1 or self._takes_whole(frames_bytes, batch.derived_bytes)
+        rows_bytes = head.size_bytes + (batch.derived_bytes if is_whole else 0)
+        self._free_room(frames_bytes + _COPIES_OF_A_ROW * rows_bytes)
+        if rows_bytes > LARGE_BATCH_BYTES and self.open_snapshots.count and self._has_room(_TABLE_BYTES_MAX):
             self._write_tables()
-        with self._gate, self._writing:
-            rows = batch.rows
-            frames_bytes = sum([len(each.frames) for each in batch.frames])
-            self._expect_room(frames_bytes + _COPIES_OF_A_ROW * rows.approximate_size())
+        with self._writing:
+            self._expect_room(frames_bytes + _COPIES_OF_A_ROW * rows_bytes)
             while batch.frames:
                 self._unlisted.add(self._write_frames(batch.frames[0]))
                 del batch.frames[0]
+            if is_whole:
+                batch.join()
+            elif not needs_rebuild(self):
+                batch.mark()
             died = self.log.reader.garbage_of(batch.removed)
             for segment in self._unlisted | died.keys():
                 for key, value in segment.row(died.get(segment)).encode().items():
-                    rows.put(key, value)
-            self._write_rows(rows)
+                    head.put(key, value)
+            self._write_piece(head)
+            batch.is_head_written = True
             for segment, garbage in died.items():
                 segment.dead = segment.dead.plus(garbage)
                 self._dying.add(segment.number)
             self._unmerged_count += len(batch.removed)
             self._unlisted.clear()
-            self._unwritten.discard(batch)
+
+    def _takes_whole(self, frames_bytes: int, derived_bytes: int) -> bool:
+        """Return whether a batch with several pieces is written at once. A merge then copies its table again."""
+        if self._is_tight and derived_bytes * _TABLES_PER_WHOLE_BATCH > self._tables_bytes(b"", BEHIND_LAST_KEY):
+            return False
+        return self._leaves_room(frames_bytes + (_COPIES_OF_A_ROW + 1) * derived_bytes)
+
+    def _write_piece(self, piece: Piece) -> None:
+        self._write_rows(piece.rows)
+        self._plan.add(piece.deleted, piece.size_bytes)
+        self._deleted_bytes += piece.deleted.size_bytes
+
+    def _free_room(self, size_bytes: int) -> None:
+        """Do the merges that precede a write of this size: its share, and those that leave room for further ones."""
+        merges_count, self._deleted_bytes = divmod(self._deleted_bytes, DELETED_BYTES_PER_MERGE)
+        while self._is_tight and merges_count and self._merge_due(lacks_space=False):
+            merges_count -= 1
+        if self._has_room(size_bytes + SPARE_BYTES_MIN) or self._leaves_room(size_bytes):
+            return
+        self._delete_replaced_tables()
+        while not self._leaves_room(size_bytes) and self._merge_due(lacks_space=True):
+            pass
+        if not self._finds_room(size_bytes + self._merging_bytes()) and self._has_replaced_tables():
+            raise disk_full(self._directory)  # they are freed soon, whereas a merge without room might never be done
+
+    def _delete_replaced_tables(self) -> None:
+        """LevelDB deletes the tables that an ended iterator has kept only when it writes the next one."""
+        if not self.has_failed and self._has_replaced_tables() and self._finds_room(self._logs_bytes()):
+            self._write_tables()
+
+    def _has_replaced_tables(self) -> bool:
+        return sum([name.endswith(TABLE_SUFFIX) for name in self._files.names()]) > self._levels().tables_count
+
+    def _leaves_room(self, size_bytes: int) -> bool:
+        """Return whether a merge surely fits after a write of this size. Each write makes the next merge larger."""
+        return self._has_room(size_bytes + 2 * self._merging_bytes())
+
+    def _merge_due(self, *, lacks_space: bool) -> bool:
+        """Do the next merge that frees space. Return False if none is due, or if the disk has no room for it."""
+        with self._writing:
+            merge = self._plan.next(lacks_space=lacks_space)
+        if merge is None:
+            return False
+        while self._levels().is_behind:  # each requested merge would rewrite these tables again
+            self.check_cancelled()
+            self._check_merges()
+            sleep(_POLL_S)
+        if not self._finds_room(self._merging_bytes()):
+            return False
+        with self._writing:
+            self._plan.begin(merge)
+        self._merge_marked(merge)
+        return True
+
+    def _merge_marked(self, merge: Merge) -> None:
+        self.check_cancelled()
+        rows = self._source.write_batch()
+        for marker in merge.markers:
+            rows.delete(marker)
+        with self._writing:
+            self._expect_room(rows.approximate_size())
+            self._write_rows(rows)
+        self._merge(merge.start, merge.stop)
+        self._check_merges()
+
+    def _tables_bytes(self, start: bytes, stop: bytes) -> int:
+        size_bytes: int = self._source.approximate_size(start, stop)
+        return size_bytes
+
+    def _levels(self) -> Levels:
+        return Levels.parse(self._source.get_property(b"leveldb.stats"))
+
+    def _logs_bytes(self) -> int:
+        return sum([_size_bytes(log) for log in logs_in(self._directory)])
+
+    def _merging_bytes(self) -> int:
+        """Return the free space that a requested merge needs. It first turns LevelDB's log into a table."""
+        return self._levels().rewriting_bytes(self._logs_bytes())
 
     def sync(self) -> None:
         """See Backend. Syncs all logs, and the names of all files.
@@ -224,13 +294,19 @@ class LevelDbWriter(LevelDbReader):
     def _expect_room(self, size_bytes: int) -> None:
         """Raise OSError unless a batch fits. A start turns the logs into a table, so their size has to stay free."""
         if not self._has_room(size_bytes + _TABLE_BYTES_MAX):
-            logs_bytes = sum([_size_bytes(log) for log in logs_in(self._directory)])
+            logs_bytes = self._logs_bytes()
             if not self._has_room(size_bytes + logs_bytes):
                 self._make_room()
             if logs_bytes and not self._has_room(size_bytes + logs_bytes) and self._has_room(logs_bytes):
                 self._write_tables()
         if self.has_failed or not self._has_room(size_bytes):
             raise disk_full(self._directory)
+
+    def _finds_room(self, size_bytes: int) -> bool:
+        """Like _has_room(), but release the reserve if that is needed."""
+        if not self._has_room(size_bytes):
+            self._make_room()
+        return self._has_room(size_bytes)
 
     def _has_room(self, size_bytes: int) -> bool:
         """Precedes each write, merge and reopening. Raises OSError if the folder was replaced."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, Final, final
 
 from actcd.actors.messages.raft import SnapshotInstalled
 from actcd.core.auth.tokens import TokensDropped
@@ -21,6 +21,9 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.apply.applier import Applier
     from actcd.core.raft.messages import Snapshot
+
+RETRY_FACTOR: Final = 4
+"""An installation that has found the disk full starts over, so it pauses for this multiple of the failed attempt."""
 
 
 @final
@@ -61,7 +64,7 @@ class SnapshotInstall:
 
     def _replace(self, message: InstallSnapshot) -> None:
         replace = partial(self._replace_store, message.snapshot)
-        self._writer.persist(self._worker, replace, lambda _: self._end(message))
+        self._writer.persist(self._worker, replace, lambda _: self._end(message), RETRY_FACTOR)
 
     def _end(self, message: InstallSnapshot) -> None:
         applier, subscribers, metadata = self._applier, self._subscribers, message.snapshot.metadata

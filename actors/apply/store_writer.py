@@ -39,9 +39,6 @@ GATHER_S: Final = 0.1
 RETRY_S: Final = 0.5
 """Pause after a write that has found the disk full."""
 
-RETRY_FACTOR: Final = 4
-"""This multiple of a failed write's duration is added to RETRY_S, because an installation starts over each time."""
-
 BATCH_BYTES: Final = 4 << 20
 """A batch of this size is written immediately."""
 
@@ -175,10 +172,12 @@ class StoreWriter:
         self._is_busy = False
         self.write()
 
-    def persist(self, worker: Address[Work], write: Callable[[], None], then: Callable[[float], None]) -> None:
+    def persist(
+        self, worker: Address[Work], write: Callable[[], None], then: Callable[[float], None], retry_factor: int = 0
+    ) -> None:
         """Call *write* on *worker* until the disk has space for it, and then call *then* with its duration.
 
-        Only one write may run at a time.
+        Only one write may run at a time. *retry_factor* times the duration of a failed attempt is added to RETRY_S.
         """
 
         def end(attempt: _Attempt) -> None:
@@ -187,8 +186,8 @@ class StoreWriter:
                 self._is_busy = False
                 then(attempt.took_s)
             else:
-                self._postponed = partial(self.persist, worker, write, then)
-                self._write_after(RETRY_S + RETRY_FACTOR * attempt.took_s)
+                self._postponed = partial(self.persist, worker, write, then, retry_factor)
+                self._write_after(RETRY_S + retry_factor * attempt.took_s)
                 self._written()
 
         self._is_busy = True

@@ -3,13 +3,17 @@
 import re
 import shutil
 import signal
-from contextlib import contextmanager, suppress
+import time
+from contextlib import closing, contextmanager, suppress
+from typing import ClassVar
 
 from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
+from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
+from actcd.storage.leveldb import open_leveldb
 from tests.disks.disk import Point
 from tests.disks.lab import Failed, until
-from tests.disks.oracle import Scenario
+from tests.disks.oracle import LEASE, Scenario, encoded
 
 FAULTS = {
     "create": "kill ENOSPC",
@@ -172,6 +176,47 @@ class Defrag(Running):
         member.call("maintenance/defragment")
 
 
+class Pieces(Running):
+    """The files exceed the quota, so a large deletion is written in pieces, with merges between them."""
+
+    wanted = "/db"
+    RANGE: ClassVar = {"key": encoded("z"), "range_end": encoded("{")}
+
+    def prepare(self):
+        member = self.lab.member(quota_backend_bytes=400_000)
+        self.fill(member)
+        puts = [{"request_put": {"key": encoded(f"z{number:03d}" * 150), "lease": LEASE}} for number in range(100)]
+        member.up().call("kv/txn", success=puts)
+        member.stop()
+
+    def work(self, member):
+        self.history.write(member)
+        time.sleep(0.5)  # the store compares its files with the quota on its ticks
+        member.call("kv/deleterange", **self.RANGE)
+        self.is_deleted = True
+        self.wait_for_snapshot()
+
+    def attempt(self):
+        self.is_deleted = False
+        super().attempt()
+        found = self.member.call("kv/range", **self.RANGE, count_only=True).get("count", "0")
+        attached = self.member.call("lease/timetolive", ID=LEASE, keys=True).get("keys", ())
+        is_right = found == "0" or (found == "100" and not self.is_deleted)
+        assert is_right, f"WRONG: {found} of 100 deleted keys exist"
+        assert len(attached) == int(found), f"WRONG: the lease has {len(attached)} of {found} keys"
+
+
+class Rebuild(FirstStart):
+    """The start after a crash between the pieces of a batch."""
+
+    wanted = "/db"
+
+    def prepare(self):
+        self.fill(self.lab.member())
+        with closing(open_leveldb(self.member.data_dir / "member" / "db")) as backend:
+            backend.write([(REBUILD_MARK, b"")])
+
+
 class Renewal(Running):
     wanted = "/db"
 
@@ -280,5 +325,5 @@ class SeatRestoresOnStart(RestoreOnStart):
         return member
 
 
-ALL = (FirstStart, Restart, Replay, ForceNewCluster, Stop, Rotation, Defrag, Renewal, ReceiveSnapshot)
-ALL += (ScheduledBackup, InstallRestored, RestoreOnStart, SeatRestoresOnStart)
+ALL = (FirstStart, Restart, Replay, ForceNewCluster, Stop, Rotation, Defrag, Pieces, Rebuild, Renewal)
+ALL += (ReceiveSnapshot, ScheduledBackup, InstallRestored, RestoreOnStart, SeatRestoresOnStart)

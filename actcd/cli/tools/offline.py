@@ -20,7 +20,7 @@ from actcd.cli.data.owners import give_to_owner
 from actcd.cli.tools.commands import duration_option, text_option, without_effect, write_out
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.upkeep.rebuild import needs_rebuild
+from actcd.core.mvcc.upkeep.rebuild import needs_rebuild, rebuild_in_place
 from actcd.daemon.bootstrap.continuity import advising_rescue, check_continuity
 from actcd.daemon.process.rlimit import raise_limit_fully
 from actcd.files.errors import naming
@@ -166,10 +166,12 @@ def open_store(place: Place, progress: Progress) -> Iterator[Store]:
                 # A snapshot that was copied into a data directory keeps its hash while etcd changes it.
                 hash_check = HashCheck.SKIPPED if place.data_dir else HashCheck.IF_PRESENT
                 import_into(place.store, backend, progress, hash_check=hash_check)
-            elif is_unfinished(backend) or needs_rebuild(backend):
+            elif is_unfinished(backend):
                 raise NotUsable(
                     f"the store in {place.store} is incomplete: start its member, which repairs it, and stop it again"
                 )
+            elif needs_rebuild(backend):
+                rebuild_in_place(backend)
             yield Store.open(backend)
 
 

@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Protocol
 from sortedcontainers import SortedDict
 
 from actcd.core.mvcc.data_size import size_of_record
-from actcd.core.mvcc.key_encoding import LAYOUT, RECORDS, after
+from actcd.core.mvcc.key_encoding import DERIVED_END, DERIVED_START, LAYOUT, RECORDS, after
 from actcd.core.mvcc.open_snapshots import OpenSnapshots
 from actcd.core.mvcc.record import POINTER_SIZE_BYTES, POINTER_TAG, RECORD_TAG, tagged, untagged
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
+from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
 from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.override import override
 
@@ -101,6 +102,8 @@ class Batch(Protocol):
     def write(self, *, sync: bool = False) -> None:
         """Write the changes: all of them or, after an error or a crash, none.
 
+        Only the derived rows may be incomplete then, under REBUILD_MARK (core/mvcc/upkeep/rebuild.py).
+
         With *sync*, this and all earlier batches are durable when the method returns. After an OSError for a full disk,
         it can be called again.
         """
@@ -121,7 +124,13 @@ class Backend(Reader, Protocol):
     """Whether the backend's own bookkeeping has grown, so that prepare_renewal() and renew() should be called."""
 
     def accept(self) -> None:
-        """Confirm the start on this store. Until then, no record may be written, and close() undoes all changes."""
+        """Confirm the start on this store. Until then, no record may be written, and close() undoes all changes.
+
+        If the disk is too full for anything else, this may call drop_derived_rows().
+        """
+
+    def drop_derived_rows(self) -> None:
+        """Delete all derived rows and set REBUILD_MARK, durably. No snapshot or job may use the backend."""
 
     def prepare_reopen(self) -> None:
         """After a failed write, copy the rows that open snapshots would lose in reopen(). Slow. Raises OSError."""
@@ -196,10 +205,11 @@ class Backend(Reader, Protocol):
     def purge_obsolete_files(self) -> None:
         """Free the space of obsolete files. Call it at short intervals, on a single thread."""
 
-    def collect_garbage(self, fullness: float = 0.0) -> None:
+    def collect_garbage(self, fullness: float = 0.0, *, lacks_space: bool = False) -> None:
         """Free some space of deleted keys, where that is worth the work. Slow. Call it regularly, on one thread.
 
-        *fullness* is the size of the files divided by the quota. Near 1 and above, smaller gains are worth the work.
+        *fullness* is the size of the files divided by their limit. Near 1 and above, smaller gains are worth the work.
+        If the disk *lacks_space* for clients' writes, nearly any gain is.
         """
 
     def close(self) -> None:
@@ -324,6 +334,11 @@ class MemoryBackend(MemoryReader, Backend):
         pass
 
     @override
+    def drop_derived_rows(self) -> None:
+        deletions = [(key, None) for key in self.scan_keys(DERIVED_START, DERIVED_END)]
+        self.write([*deletions, (REBUILD_MARK, b"")], sync=True)
+
+    @override
     def prepare_reopen(self) -> None:
         pass
 
@@ -423,7 +438,7 @@ class MemoryBackend(MemoryReader, Backend):
         pass
 
     @override
-    def collect_garbage(self, fullness: float = 0.0) -> None:
+    def collect_garbage(self, fullness: float = 0.0, *, lacks_space: bool = False) -> None:
         pass
 
     @override

@@ -21,7 +21,11 @@ GARBAGE_SHARE_MIN: Final = 0.5
 """A file is rewritten when at least this fraction of its bytes is removed. So the files have at most twice the live
 bytes, and each byte is copied once at most, on average."""
 FULL_GARBAGE_SHARE_MIN: Final = 0.1
-"""The same fraction when the files are as large as the quota. A rewrite then copies up to nine bytes to free one."""
+"""The same fraction when the files are near their limit. A rewrite then copies up to nine bytes to free one."""
+LAST_GARBAGE_SHARE_MIN: Final = 0.01
+"""The same fraction when writes wait for disk space, or are rejected."""
+TIGHT_FULLNESS: Final = 0.9
+"""From this part of the files' limit on, the last record file and LevelDB's tables are cleaned, too."""
 DYING_GARBAGE_SHARE_MIN: Final = 0.9
 """The fraction of removed bytes at which a file is rewritten while a compaction is still removing its records. It is
 higher, because the copied records may be removed next."""
@@ -43,12 +47,14 @@ time, each rewrite could leave more garbage to the next."""
 _POSITIONS_BETWEEN_RESTS: Final = 512
 
 
-def tolerated_garbage_share(fullness: float) -> float:
-    """Return the fraction of removed bytes at which a file is rewritten, if the files are this part of the quota.
+def tolerated_garbage_share(fullness: float, *, lacks_space: bool = False) -> float:
+    """Return the fraction of removed bytes at which a file is rewritten, if the files are this part of their limit.
 
-    It is twice the remaining part, within the two limits. The quota does not limit the files, but disks are sized by
-    it, so removed records should not take them beyond it.
+    It is twice the remaining part, within two bounds. The limit is the size that the disk allows, or else the quota,
+    because disks are sized by that.
     """
+    if lacks_space:
+        return LAST_GARBAGE_SHARE_MIN
     return min(max(2 * (1 - fullness), FULL_GARBAGE_SHARE_MIN), GARBAGE_SHARE_MIN)
 
 

@@ -94,8 +94,10 @@ class RecordLog:
         """Number of new records since the log was opened."""
         self._number = max([segment.number for segment in segments], default=0)
         self._active: SegmentPlan | None = None
+        self._rolled: SegmentPlan | None = None
+        """The last file that roll() has ended."""
         self._planning = Condition()
-        """Guards _number, _active and each plan's unwritten_count. It is never held during I/O."""
+        """Guards _number, _active, _rolled and each plan's unwritten_count. It is never held during I/O."""
         self._retired: dict[int, Path] = {}
         """The paths of the files that have left the log, by number."""
         self._obsolete: list[int] = []
@@ -165,7 +167,8 @@ class RecordLog:
         Return the number of the previous one as soon as its batches are written; 0 if that takes too long.
         """
         with self._planning:
-            plan, self._active = self._active, None
+            plan = self._rolled = self._active or self._rolled
+            self._active = None
             if plan is not None and self._planning.wait_for(lambda: not plan.unwritten_count, timeout_s):
                 return plan.number
             return 0

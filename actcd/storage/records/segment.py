@@ -149,6 +149,11 @@ class RecordSegment:
         return self.end + BYTES_PER_FRAME * len(self)
 
     @property
+    def frames(self) -> Garbage:
+        """The number and the size of all frames."""
+        return Garbage(len(self), self.end - HEADER_SIZE_BYTES)
+
+    @property
     def live_bytes(self) -> int:
         """The size of the file and its index, without removed records."""
         return self.size_bytes - self.dead.size_bytes - BYTES_PER_FRAME * self.dead.records_count

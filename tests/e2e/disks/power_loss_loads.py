@@ -10,9 +10,10 @@ from random import Random
 import actcd
 from actcd.cli.__main__ import main
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep.rebuild import rebuild_in_place
 from actcd.files import piecewise_delete
 from actcd.net.ports import reserve_port
-from actcd.storage import leveldb, leveldb_opening, leveldb_repair
+from actcd.storage import leveldb, leveldb_batch, leveldb_opening, leveldb_repair, leveldb_writer, merge_plan
 from actcd.storage.records import cleaning, log, segment
 from tests.support.power_loss import promise
 
@@ -91,6 +92,18 @@ def each_upkeep(folder):
         files = set(folder.glob("db/records/*"))
         upkeep()
     assert not all(map(Path.exists, files)), "the defragmentation has replaced no file"
+    small.apply(compacts=False, syncs=True)
+    small.store.close()
+
+
+def pieces(folder):
+    """Write batches in pieces with merges between them, and derive the rows again as the start after a crash does."""
+    leveldb_batch.PIECE_BYTES = leveldb_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 1000
+    small = SmallStore(folder, 20_000)
+    small.store.backend.collect_garbage(1.0)
+    for index in range(1, 13):
+        small.apply(compacts=index == 9, syncs=index in {5, 12})
+    rebuild_in_place(small.store.backend)
     small.apply(compacts=False, syncs=True)
     small.store.close()
 

@@ -10,6 +10,7 @@ import sys
 from collections import Counter
 from contextlib import closing
 from functools import cache, partial
+from operator import gt
 from random import Random
 
 import pytest
@@ -18,6 +19,7 @@ from actcd import Client
 from actcd.core.mvcc.record import decode_kv, untagged
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
+from actcd.core.mvcc.upkeep.rebuild import needs_rebuild, rebuild_in_place
 from actcd.core.steps import finish
 from actcd.storage.leveldb import open_leveldb
 from tests.e2e.disks import power_loss_loads as loads
@@ -57,9 +59,12 @@ def keys_after(index):
     return {key: value for key, value in changes.items() if value}
 
 
-def check_store(image, synced_index, folder):
+def check_store(image, synced_index, folder, *, may_rebuild=False):
+    """Return whether the store had to derive its rows again."""
     write_image(image, folder)
     with closing(open_leveldb(folder / "db", durable=False)) as backend:
+        if is_rebuilt := may_rebuild and needs_rebuild(backend):
+            rebuild_in_place(backend)
         store = Store.open(backend)
         assert store.applied_index >= synced_index
         assert store.build_key_index_step(1000)
@@ -67,6 +72,14 @@ def check_store(image, synced_index, folder):
         assert {kv.key: kv.value for kv in found} == keys_after(store.applied_index)
         assert finish(check_integrity_steps(store.view())) == ""
     shutil.rmtree(folder)
+    return is_rebuilt
+
+
+def test_a_power_loss_between_the_pieces_of_a_batch_or_during_a_rebuild_leaves_a_whole_store(tmp_path):
+    disk, calls = recorded(loads.pieces, tmp_path)
+    images = disk.images(calls, nothing, only_removals, only_names, only_contents)
+    rebuilt = [check_store(image, index, tmp_path / "image", may_rebuild=True) for image, index in images]
+    assert (disk.promised, sum(map(gt, rebuilt[1:], rebuilt)) > 3) == (13, True)
 
 
 def test_every_extreme_image_of_the_store_opens_without_a_gap(tmp_path):

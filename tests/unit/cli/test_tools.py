@@ -329,6 +329,17 @@ def test_a_part_of_the_log(member: Path, arguments: list[str], count: int, capsy
     assert f"{count} entries shown, of 2" in capsys.readouterr().out
 
 
+def test_a_store_with_unfinished_derived_rows_is_read_without_a_change(member, capsys):
+    """A member that was killed between the pieces of a batch may never start again."""
+    assert programs.run(TOOLS["hashkv"], [str(member)]) == 0
+    whole = capsys.readouterr().out
+    with closing(open_leveldb(member / "member" / "db")) as backend:
+        backend.drop_derived_rows()
+    files = sorted(member.rglob("*"))
+    assert programs.run(TOOLS["hashkv"], [str(member)]) == 0
+    assert (capsys.readouterr().out, sorted(member.rglob("*"))) == (whole, files)
+
+
 def test_an_incomplete_store_is_rejected(member: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """A member that was killed while it loaded a snapshot completes the store at its next start."""
     with closing(open_leveldb(member / "member" / "db")) as backend:

@@ -115,7 +115,6 @@ def found(root: Path, *, force: bool = False) -> Found:
 def small_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     """Use many small batches and short files."""
     monkeypatch.setattr("actcd.files.filesystem.preallocate", lambda *_: False)
-    monkeypatch.setattr("actcd.core.mvcc.upkeep.rebuild.ROWS_PER_BATCH", 20)
     monkeypatch.setattr("actcd.core.mvcc.upkeep.rebuild.BATCH_SIZE_BYTES", 1000)
     monkeypatch.setattr("actcd.storage.leveldb._REMOVED_PER_BATCH", 60)
 

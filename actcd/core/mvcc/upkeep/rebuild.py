@@ -1,19 +1,16 @@
 """Derive live rows, histories and attachments to leases from the records.
 
 etcd's database contains only records, so this is necessary for a store that was imported from one. It is also done at
-the next start if the derived rows of a store are found to be wrong. Keys: core/mvcc/key_encoding.py.
+the next start if the derived rows of a store are wrong or incomplete. Keys: core/mvcc/key_encoding.py.
 """
 
 from __future__ import annotations
 
-from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.gil import allow_switch
 from actcd.core.mvcc.key_encoding import (
-    ATTACHED,
     CURRENT,
-    HISTORY,
     LAYOUT,
     RECORDS,
     TOMBSTONE,
@@ -33,7 +30,6 @@ if TYPE_CHECKING:
 BATCH_SIZE_BYTES = 1 << 20
 """Size of a write, which is large enough to make the overhead of a batch negligible."""
 
-ROWS_PER_BATCH = 10_000
 _SEEN_SLOTS: Final = 8 << 20
 REBUILD_MARK = LAYOUT + b"doubted"
 """A row with this key marks the derived rows as invalid, so that the next start derives them again."""
@@ -61,13 +57,6 @@ def batches(items: Iterable[tuple[bytes, bytes]]) -> Iterator[list[tuple[bytes, 
     yield batch
 
 
-def delete_in_batches(backend: Backend, keys: Iterable[bytes]) -> None:
-    """Delete *keys* from *backend* in writes of a limited size."""
-    remaining = iter(keys)
-    while batch := [(key, None) for key in islice(remaining, ROWS_PER_BATCH)]:
-        backend.write(batch)
-
-
 def needs_rebuild(reader: Reader) -> bool:
     """Return whether REBUILD_MARK was set, and rebuild_in_place() has not finished since."""
     return reader.get(REBUILD_MARK) is not None
@@ -75,8 +64,7 @@ def needs_rebuild(reader: Reader) -> bool:
 
 def rebuild_in_place(backend: Backend) -> None:
     """Durably replace the derived rows by new ones. This takes long."""
-    for prefix in (HISTORY, CURRENT, ATTACHED):
-        delete_in_batches(backend, backend.scan_keys(prefix, after(prefix)))
+    backend.drop_derived_rows()
     rebuild(backend)
     backend.sync()
     backend.write([(REBUILD_MARK, None)], sync=True)
@@ -102,9 +90,12 @@ class Derivation:
 
     def finish(self) -> None:
         """Attach the live keys to their leases."""
-        leased = iter(self._leased.items())
-        while batch := [(attached_key(lease, key), b"") for key, lease in islice(leased, ROWS_PER_BATCH)]:
+        for batch in batches(self._attachments()):
             self._backend.write(batch)
+
+    def _attachments(self) -> Iterator[tuple[bytes, bytes]]:
+        for key, lease in self._leased.items():
+            yield attached_key(lease, key), b""
 
     def _derive(self, at: bytes, kv: bytes, rows: dict[bytes, bytes | None]) -> None:
         main, sub, tombstone = record_revision(at)
