@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, assert_never, final
 
 from actcd.actors.lease.counters import LeaseCounters
 from actcd.actors.lease.etcd_members import EtcdMembers
-from actcd.actors.lease.expiry_log import NAMED_MAX, ExpiredLease, ExpiredLeases, log_expired
+from actcd.actors.lease.expiry import ExpiredLeases, Expiry, log_expired
 from actcd.actors.lease.forwarding import QUESTIONS, RENEWALS, Forwarding, put_off
 from actcd.actors.messages.apply import LocalQuery, ObserveAuth, ObserveLeases, ObserveOutcomes, ReportApplied
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
@@ -177,8 +177,8 @@ class LeaseActor(NodeActor[LeaseMessage]):
                     self._end_clearing(lease, self._lessor.ttl_s(lease) or 0)
             case TimeToLive():
                 self._answer_times(message)
-            case Reply() if isinstance(message.outcome, ExpiredLeases):
-                log_expired(self._logger, message.outcome)
+            case Reply() if isinstance(message.outcome, Expiry):
+                self._revoke(message.outcome, self._awake_s())
             case Reply():
                 assert self._forwarding is not None
                 self._forwarding.take_reply(message, self._awake_s())
@@ -244,7 +244,7 @@ class LeaseActor(NodeActor[LeaseMessage]):
             self._apply.tell(ReportApplied(self.actor_ref))
         if now_s >= self._next_check_s:
             self._next_check_s = now_s + EXPIRY_CHECK_S
-            self._revoke_expired(now_s)
+            self._ask_about_expired(now_s)
         self._checkpoint(now_s)
 
     def _update_primary(self) -> None:
@@ -415,12 +415,22 @@ class LeaseActor(NodeActor[LeaseMessage]):
         )
         self._checkpoints.proposed(request_id, checkpoints)
 
-    def _revoke_expired(self, now_s: float) -> None:
-        expired = self._lessor.expired(now_s, REVOKES_PER_CHECK_MAX)
-        if not expired:
+    def _ask_about_expired(self, now_s: float) -> None:
+        due = self._lessor.expired(now_s, REVOKES_PER_CHECK_MAX)
+        if due:
+            question = ExpiredLeases(self._role.term, tuple(due), tuple(self._lessor.in_flight - set(due)))
+            self._apply.tell(LocalQuery(next(self._tokens), question, self.actor_ref))
+
+    def _revoke(self, expiry: Expiry, now_s: float) -> None:
+        """Propose the chosen revocations. Since the question, leases may have been revoked, or the leader changed."""
+        if expiry.term != self._role.term:
             return
-        first = tuple(ExpiredLease(lease, self._lessor.ttl_s(lease) or 0) for lease in expired[:NAMED_MAX])
-        self._apply.tell(LocalQuery(next(self._tokens), ExpiredLeases(len(expired), first), self.actor_ref))
+        self._lessor.postpone(expiry.postponed)
+        chosen = [each for each in expiry.chosen if each.lease in self._lessor.in_flight]
+        if not chosen:
+            return
+        expired = [each.lease for each in chosen]
+        log_expired(self._logger, chosen, [self._lessor.ttl_s(lease) for lease in expired])
         self._counters.expired += len(expired)
         header = RequestHeader()
         if self._rules.enabled:  # a lease may have keys of any user

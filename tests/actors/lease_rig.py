@@ -5,6 +5,7 @@ from __future__ import annotations
 from math import inf
 
 from actcd.actors.lease.actor import LeaseActor
+from actcd.actors.messages.apply import LocalQuery
 from actcd.actors.messages.common import SoftState, Tick
 from actcd.actors.messages.lease import AppliedIndex, KeepAlive
 from actcd.actors.messages.raft import Propose, ReadIndex
@@ -14,7 +15,8 @@ from actcd.core.lease.lessor import Lessor
 from actcd.core.request_id import RequestIds
 from actcd.core.types import Index, LeaseId, MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
-from tests.actors.dispatcher import TestDispatcher
+from tests.actors.dispatcher import TestDispatcher, answer_query
+from tests.support.entries import make_applier
 from tests.support.fakes import FakeMailbox
 
 MEMBER = MemberId(1)
@@ -31,6 +33,7 @@ class Leases:
         self.raft = FakeMailbox()
         self.apply = FakeMailbox()
         self.asker = FakeMailbox()
+        self.applier, self.answers_at_once = make_applier(), True
         self.actor = self.dispatcher.spawn(
             LeaseActor,
             lessor=Lessor(retry_s=RETRY_S, in_flight_max=500, checkpoint_interval_s=checkpoint_s),
@@ -68,6 +71,15 @@ class Leases:
     def pass_time(self, by_s: float) -> None:
         self.dispatcher.clock.now_s += by_s
         self.dispatcher.tell(self.actor, Tick(self.dispatcher.clock.now_s))
+        if self.answers_at_once:
+            self.answer()
+
+    def answer(self) -> None:
+        """Answer the questions about expired leases from `applier`."""
+        for query in self.apply.of(LocalQuery):
+            self.apply.messages.remove(query)
+            answer_query(query, self.applier)
+        self.dispatcher.run()
 
     def renew(self, *asks: tuple[int, LeaseId]) -> None:
         """Request renewals, and confirm the leader if they wait for that."""

@@ -18,6 +18,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.core.errors import NotPrimaryLessor
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable, KeysView
+
     from actcd.core.types import LeaseId
 
 EXPIRIES_PER_S_MAX = 750
@@ -228,6 +230,16 @@ class Lessor:
                 due.append(lease_id)
                 self._in_flight[lease_id] = now_s + self._retry_s
         return due
+
+    @property
+    def in_flight(self) -> KeysView[LeaseId]:
+        return self._in_flight.keys()
+
+    def postpone(self, lease_ids: Iterable[LeaseId]) -> None:
+        """Let the next call of `expired` return these leases again, unless they are revoked."""
+        for lease_id in lease_ids:
+            if self._in_flight.pop(lease_id, None) is not None:
+                self._queue(lease_id, self._leases[lease_id])
 
     def is_overdue(self, lease_id: LeaseId, now_s: float) -> bool:
         """Return whether a lease from `expired` has outlived its time by OVERDUE_S."""
