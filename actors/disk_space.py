@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.alarms.disk_space import DiskSpaceMonitor
     from actcd.core.alarms.quota_warning import QuotaWarning
+    from actcd.core.clock import Clock
     from actcd.storage.reserve import ReserveFile
 
 
@@ -64,6 +65,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         apply: Address[ReportStoreSize],
         raft: Address[ReportUnapplied | LogSpaceUpdate],
         worker: Address[Work],
+        clock: Clock,
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
         """*log_free_bytes* returns the free space on the raft log's disk, which may differ from that of the reserve."""
@@ -78,12 +80,14 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._apply = apply
         self._raft = raft
         self._worker = worker
+        self._clock = clock
         self._logger = logger
         self._observers: list[Address[DiskSpaceUpdate]] = []
         self._writers_count = 0
         self._reported = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
         self._log_space_reported = BOUNDLESS_BYTES
-        self._store = StoreSizeUpdate(0, 0, 0)
+        self._store = StoreSizeUpdate(0, 0, 0, 0)
+        self._excess_bytes = BOUNDLESS_BYTES
         self._log_failed = self._measured_after_failure = False
         self._log_is_full = False
         """Whether a write of the log failed again after a measurement, which releases reserved space if needed."""
@@ -133,7 +137,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
             )
 
     def _warn_of_space(self, spare_bytes: int) -> None:
-        if self._space_warning.update(spare_bytes=spare_bytes, needed_bytes=self._store.returning_bytes):
+        if self._space_warning.update(spare_bytes=spare_bytes, needed_bytes=self._store.needed_bytes):
             self._logger.warning(
                 "the disk has too little free space for a return by snapshot",
                 missing_bytes=self._space_warning.missing_bytes,
@@ -143,7 +147,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
 
     def _measure(self, *, is_scarce: bool) -> None:
         # Each actor measures its own part and sends the result back.
-        self._apply.tell(ReportStoreSize(self.actor_ref, is_scarce))
+        self._apply.tell(ReportStoreSize(self.actor_ref, is_scarce, self._excess_bytes))
         self._raft.tell(ReportUnapplied(self.actor_ref))
 
     def _update(self, unapplied: UnappliedEntries) -> None:
@@ -153,7 +157,9 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         held_bytes, free_bytes = measured
         log_free_bytes = self._log_free_bytes()
         space = self._bounds.update(
+            now_s=self._clock.monotonic_s(),
             store_bytes=self._store.files_bytes,
+            emptying_bytes=self._store.emptying_bytes,
             rewriting_bytes=self._store.rewriting_bytes,
             free_bytes=free_bytes,
             held_bytes=held_bytes,
@@ -164,7 +170,8 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._warn_of_space(space.spare_bytes)
         self._reserve.kept_bytes = space.start_bytes
         self._resize_reserve(held_bytes, space.reserve_bytes)
-        if space.growth_bytes < SCARCE_GROWTH_BYTES:
+        self._excess_bytes = space.excess_bytes
+        if space.excess_bytes < SCARCE_GROWTH_BYTES:
             self._wal.tell(DropOldSegments())
         self._measured_after_failure = self._log_failed
         # A member serves reads only after its own entry, which must therefore reach the log even if the store waits.
@@ -174,7 +181,9 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         if entries_bytes != self._log_space_reported or 0 < entries_bytes < BOUNDLESS_BYTES:
             self._log_space_reported = entries_bytes
             self._raft.tell(LogSpaceUpdate(entries_bytes))
-        now = DiskSpaceUpdate(space.growth_bytes if entries_bytes else 0, space.deletion_bytes if entries_bytes else 0)
+        now = DiskSpaceUpdate(space.growth_bytes, space.deletion_bytes, space.is_waiting)
+        if not entries_bytes:
+            now = DiskSpaceUpdate(0, 0)
         if now != self._reported or 0 < now.growth_bytes < BOUNDLESS_BYTES:
             self._report(now, min(free_bytes, log_free_bytes))
 
@@ -191,18 +200,15 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
 
     def _report(self, now: DiskSpaceUpdate, free_bytes: int) -> None:
         before, self._reported = self._reported, now
+        sizes = {"free_bytes": free_bytes, "missing_bytes": max(1 - self._excess_bytes, 0)}
         if now.takes_entries != before.takes_entries:
             if now.takes_entries:
                 self._logger.info("the log accepts entries again", free_bytes=free_bytes)
             else:
-                self._logger.error(
-                    "the disk is full; no writes are accepted until there is space", free_bytes=free_bytes
-                )
+                self._logger.error("the disk is full; no writes are accepted until there is space", **sizes)
         if now.refuses_growth != before.refuses_growth:
             if now.refuses_growth:
-                self._logger.error(
-                    "the disk is nearly full; only requests that free space are accepted", free_bytes=free_bytes
-                )
+                self._logger.error("the disk is nearly full; only requests that free space are accepted", **sizes)
             else:
                 self._logger.info("there is space on the disk again; writes are accepted", free_bytes=free_bytes)
         share = now._replace(growth_bytes=now.growth_bytes // max(1, self._writers_count))

@@ -131,16 +131,16 @@ class Writes(Protocol):
 
     @property
     def fits_bytes(self) -> int:
-        """Encoded size up to which a request is certainly within the quota.  Check larger ones with check_quota."""
+        """Encoded size up to which a request is certainly within the quota.  Larger ones need propose_growing."""
 
     @property
     def quota_bytes(self) -> int:
         """Size at which the store rejects writes that need space; -1 without a limit."""
 
-    def check_quota(self, call: Call, cost: int) -> bool:
-        """Return whether *cost* more bytes fit into quota and disk.
+    def propose_growing(self, call: Call, tag: bytes, body: bytes, cost: int) -> None:
+        """Like propose(), if *cost* more bytes fit into quota and disk.
 
-        If not, reject *call* and raise the alarm if necessary.
+        If they may fit soon, the request waits.  Otherwise it is rejected, and raises the alarm if necessary.
         """
 
     @property

@@ -41,7 +41,7 @@ MODULES: Final = {
     "actors/apply": "actor background_compaction snapshot_install snapshot_trigger store_writer subscribers",
     "actors/raft": "actor lease_entries proposals",
     "actors/runtime": "actor_stats call_jobs loop_dispatcher scheduler",
-    "actors/serve": "actor authenticator long_reads prefix_limits proposal_queue queries queued_writes"
+    "actors/serve": "actor authenticator held_writes long_reads prefix_limits proposal_queue queries queued_writes"
     " reads watch_streams writes",
     "actors/wal": "actor full_disk stall_detector",
     "core": "log_rates metrics request_id steps tuples types",
@@ -69,7 +69,7 @@ MODULES: Final = {
     "services/gateway": "json_codec json_steps",
     "services/interceptors": "admission availability refusals request_duration",
     "services/rpc": "kv watch",
-    "storage": "gate leveldb leveldb_files leveldb_opening leveldb_reader leveldb_writer",
+    "storage": "deleted_rows gate leveldb leveldb_batch leveldb_files leveldb_opening leveldb_reader leveldb_writer",
     "storage/bbolt": "builder load reader status",
     "storage/records": "cache cleaning frame log omitted places reader segment",
     "wal": "codec log record segment write_scheduler",

@@ -18,6 +18,7 @@ from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
 from actcd.core.alarms.copy_mark import COPY_MARK
+from actcd.core.alarms.needed_space import RECEIVING_MARGIN_BYTES, copying_bytes
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
 from actcd.core.mvcc.upkeep.revived_rows import CHECK_MARK
 from actcd.core.progress import ReportProgress, ignore_progress
@@ -47,9 +48,6 @@ _CONF_STATE = Bucket.META.prefix + b"confState"
 _RECEIVED = ".snap.db"
 _RECEIVED_NAME = "[0-9a-f]" * 16 + _RECEIVED
 _INDEX_MAX = (1 << 64) - 1
-
-FREE_BYTES_MIN = 16 << 20
-"""Space that must stay free on the disk while a snapshot is received, in addition to what the store needs for it."""
 
 LOOK_EVERY_BYTES = 1 << 20
 
@@ -115,7 +113,8 @@ class SnapshotFile:
 
     def _expect_room(self) -> None:
         """Raise an error if the store would have no space for the snapshot, before it fills a running member's disk."""
-        if self._fs.free_bytes(self._path.parent) < self._size_bytes + FREE_BYTES_MIN:
+        room_bytes = self._fs.free_bytes(self._path.parent) + self._size_bytes
+        if room_bytes < copying_bytes(self._size_bytes) + RECEIVING_MARGIN_BYTES:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(self._path.parent))
         self._look_at_bytes = self._size_bytes + LOOK_EVERY_BYTES
 

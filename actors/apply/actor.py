@@ -27,6 +27,7 @@ from actcd.actors.messages.apply import (
     ConfirmCopy,
     Defragment,
     EmptyStoreLog,
+    HurryRemoval,
     InstallSnapshot,
     LocalQuery,
     MarkForRebuild,
@@ -197,7 +198,9 @@ class ApplyActor(NodeActor[_Message]):
                 self._latest = message
                 self._resume()
             case _Step():
-                self._compaction.step()
+                self._compaction.end_pause()
+            case HurryRemoval():
+                self._compaction.hurry()
             case _WriteDue():
                 self._writer.due()
             case LocalQuery():
@@ -205,6 +208,8 @@ class ApplyActor(NodeActor[_Message]):
             case ReportApplied():
                 message.reply_to.tell(AppliedIndex(Index(self._applier.store.view().applied_index)))
             case ReportStoreSize():
+                if message.excess_bytes <= 0 < self._maintenance.excess_bytes and not self._install.is_running:
+                    self._snapshots.save_early()
                 self._maintenance.report_size(message)
             case ConfirmCopy():
                 if self._applier.store.view().reader.get(COPY_MARK) == message.mark:
@@ -223,8 +228,10 @@ class ApplyActor(NodeActor[_Message]):
             case EmptyStoreLog():
                 self._snapshots.empty_store_log(message)
             case Defragment():
-                # Removals free space only once they are written.
-                self._writer.when_written(partial(self._maintenance.defragment, message))
+                if self._applier.lacks_space:  # the write waits for space, perhaps for that of this defragmentation
+                    self._maintenance.defragment(message)
+                else:  # removals free space only once they are written
+                    self._writer.when_written(partial(self._maintenance.defragment, message))
             case InstallSnapshot():
                 self._entries.clear()  # the snapshot includes them
                 self._install.waiting = message
@@ -234,7 +241,8 @@ class ApplyActor(NodeActor[_Message]):
                 self._writer.tick()
                 if self._alarm is not None:
                     self._alarm.tick(message.now_s)
-                if self._subscribers.pins_views:
+                self._compaction.tick()
+                if self._subscribers.pins_views or self._compaction.is_hurried:  # waiting writes need the new size
                     self._subscribers.renew_views()
             case CaughtUp():
                 self._subscribers.caught_up()
@@ -267,9 +275,9 @@ class ApplyActor(NodeActor[_Message]):
         """
         entries = self._entries
         while entries and self._install.waiting is None and self._may_apply():
-            if self._compaction.holds_up(entries[0]):
+            if self._compaction.is_behind():
                 self._announce()
-                yield from self._compaction.catch_up(entries[0])
+                yield from self._compaction.catch_up()
                 continue
             entry = entries.popleft()
             if not self._unannounced:

@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from actcd.core.clock import Clock
     from actcd.core.mvcc.upkeep.hashing import CompactionHashes, HashKv
     from actcd.core.mvcc.view import View
-    from actcd.core.raft.messages import Entry
     from actcd.core.steps import Steps
     from actcd.core.types import RequestId
 
@@ -41,6 +40,10 @@ SCANNED_PER_PUT: Final = 2
 OWED_MAX = 4000
 """Maximum number of revisions by which a compaction may fall behind the pace of SCANNED_PER_PUT. Beyond it, entries
 wait. Under lighter loads, the compaction's regular batches keep up."""
+
+STAGED_BYTES_MAX = 8 << 20
+"""A removal waits while this much is staged for the store's writer. More would first slow down clients' writes, and
+then stop the applying of entries, for which reads wait."""
 
 SKIPPED_PAUSE_S_MAX = 0.01
 """A pause up to the default's length only makes way for clients. A longer one is always kept: it may spare a disk."""
@@ -69,7 +72,7 @@ class BackgroundCompaction:
         clock: Clock,
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
-        """*step_after* schedules a call of step after a delay in seconds."""
+        """*step_after* schedules a call of end_pause after a delay in seconds."""
         self._applier = applier
         self._rate = rate
         self._scheduler = scheduler
@@ -81,25 +84,15 @@ class BackgroundCompaction:
         self._logger = logger
         self._waited_for: list[RequestId] = []
         """Requests that wait until the revisions are removed from the store's files."""
-        self._scheduled = False
-        """Whether a batch is running, or waits for its pause to end."""
+        self._is_running = self._is_pausing = self.is_hurried = False
         self._unhashed: deque[tuple[View, ScheduledCompaction, CompactionHashes]] = deque(maxlen=HASHES_WAITING_MAX)
         self._is_hashing = False
         self._owed_count = self._puts_count = self._scanned_count = 0
         self._seen_index = 0
         """The applied index at the end of the previous batch."""
 
-    def holds_up(self, entry: Entry) -> bool:
-        """Return whether *entry* has to wait for `catch_up`. Call it before each one.
-
-        It waits if the removal is behind, or if records that are compacted but not removed would raise NOSPACE.
-        """
-        applier = self._applier
-        if self._is_behind():
-            return True
-        return applier.store.compaction.running and not applier.has_room(applier.critical_cost(entry))
-
-    def _is_behind(self) -> bool:
+    def is_behind(self) -> bool:
+        """Return whether the next entry has to wait for `catch_up`. Call it before each one."""
         compaction = self._applier.store.compaction
         puts_count, scanned_count = self._applier.operation_counts.puts, compaction.scanned_count
         if compaction.running:  # the counts restart when a snapshot replaces the store
@@ -110,12 +103,10 @@ class BackgroundCompaction:
         self._puts_count, self._scanned_count = puts_count, scanned_count
         return self._owed_count > OWED_MAX
 
-    def catch_up(self, entry: Entry) -> Steps[None]:
-        """Remove revisions until *entry* may be applied. `begin` must have been called for all applied compactions."""
-        applier = self._applier
-        cost = applier.critical_cost(entry)
-        while self._is_behind() or (applier.store.compaction.running and not applier.has_room(cost)):
-            applier.store.compaction_step(self._rate.revisions_per_batch)
+    def catch_up(self) -> Steps[None]:
+        """Scan the revisions that the last entry's puts owe. `begin` must have been called for all compactions."""
+        while self.is_behind():
+            self._applier.store.compaction_step(self._rate.revisions_per_batch)
             self._writer.applied()
             yield
 
@@ -140,9 +131,26 @@ class BackgroundCompaction:
         self._hash_next()
         self.resume()
 
-    def step(self) -> None:
-        """Start the next batch."""
-        self._scheduler.run(self._batch(), self._end_batch, UPKEEP, at_once=False)
+    def hurry(self) -> None:
+        """Make no more pauses until the running removal ends."""
+        if self._applier.store.compaction.running:
+            self.is_hurried = True
+            self._start_batch()
+
+    def tick(self) -> None:
+        """Hurry while compacted records keep the store above its quota, and continue after a wait for the writer."""
+        applier = self._applier
+        if self.is_hurried or applier.quota.room_bytes(applier.data_bytes) <= 0:
+            self.hurry()
+
+    def end_pause(self) -> None:
+        self._is_pausing = False
+        self._start_batch()
+
+    def _start_batch(self) -> None:
+        if not self._is_running:
+            self._is_running = True
+            self._scheduler.run(self._batch(), self._end_batch, UPKEEP, at_once=False)
 
     def _batch(self) -> Steps[float]:
         """Complete the key index, and remove one batch of revisions. Return the time of the removal in seconds.
@@ -152,7 +160,7 @@ class BackgroundCompaction:
         left_count, took_s = self._rate.revisions_per_batch, 0.0
         while left_count > 0 and (store := self._applier.store).frozen is None:
             if store.build_key_index_step(steps.ROWS_PER_STEP):
-                if not store.compaction.running:
+                if not store.compaction.running or self._waits_for_writer():
                     break
                 began_s, began_count = self._clock.monotonic_s(), store.compaction.removed_count
                 store.compaction_step(left_count)
@@ -161,12 +169,16 @@ class BackgroundCompaction:
             yield
         return took_s
 
+    def _waits_for_writer(self) -> bool:
+        return self._applier.store.staging.staged_bytes >= STAGED_BYTES_MAX
+
     def _end_batch(self, took_s: float) -> None:
-        store, self._scheduled = self._applier.store, False
+        store, self._is_running = self._applier.store, False
         if store.frozen is not None:
             return  # resume() is called when that ends
         self._writer.applied()
         is_done = not store.compaction.running
+        self.is_hurried &= not is_done
         if self._metrics.compaction_began_s is not None:
             now_s = self._clock.monotonic_s()
             if is_done:
@@ -178,8 +190,7 @@ class BackgroundCompaction:
                 self._subscribers.renew_views()  # listeners get the final size, and limited prefixes a recount
             self._metrics.compaction_step(took_s, now_s, self._clock.wall_s(), finished=is_done)
         if not is_done and self._may_skip_pause():
-            self._scheduled = True
-            self.step()
+            self._start_batch()
         elif not is_done:
             self._schedule()
         elif self._waited_for:
@@ -191,16 +202,18 @@ class BackgroundCompaction:
         self._subscribers.complete([(request_id, answer) for request_id in request_ids])
 
     def _may_skip_pause(self) -> bool:
-        """Return whether no client has read or written since the last call, and the store's writer keeps up."""
+        """Return whether the writer keeps up, and a write waits or no client has come since the last call."""
         store = self._applier.store
         reads = store.key_index.reads
         is_idle = store.applied_index == self._seen_index and not reads.has_any
         self._seen_index, reads.has_any = store.applied_index, False
+        if self.is_hurried:
+            return not self._waits_for_writer()
         return is_idle and self._rate.pause_s <= SKIPPED_PAUSE_S_MAX and store.staging.staged_bytes < BATCH_BYTES
 
     def _schedule(self) -> None:
-        if not self._scheduled:
-            self._scheduled = True
+        if not (self._is_running or self._is_pausing):
+            self._is_pausing = True
             self._step_after(self._rate.pause_s)
 
     def _hash_next(self) -> None:

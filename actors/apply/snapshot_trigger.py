@@ -84,6 +84,12 @@ class SnapshotTrigger:
             snapshot = self._applier.raft_snapshot()
             self._sync(partial(self._discard, snapshot))
 
+    def save_early(self) -> None:
+        """Save a snapshot, so that the log can delete its older segments, unless the store waits for space itself."""
+        applier = self._applier
+        if applier.store.applied_index > self.last_index and applier.unfinished is None and not applier.lacks_space:
+            self.applied((), forced=True)
+
     def empty_store_log(self, message: EmptyStoreLog) -> None:
         job = partial(finds_space, self._applier.store.backend.empty_log)
         self._replies.run_in_worker(self._worker, job, lambda _: message.after.send())

@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.disk_space import StoreSizeUpdate
-from actcd.core.alarms.space_warning import returning_bytes
+from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
+from actcd.core.alarms.needed_space import needed_bytes
 from actcd.core.errors import NoSpace
 from actcd.core.mvcc.backend import measure_files
 from actcd.files.errors import finds_space
@@ -35,6 +36,9 @@ the space of data in an open view cannot be freed."""
 
 VIEW_HELD_S: Final = 60.0
 """A view that stays open for longer is logged, because its contents use space."""
+
+SPACE_PER_FILE_BYTE: Final = 4
+"""New keys take about this multiple of their files, with the raft log, the reserve and the space to delete them."""
 
 
 class Defragmented(NamedTuple):
@@ -64,6 +68,8 @@ class StoreMaintenance:
         self._purging = self._collecting = False
         self._file_sizes = (0, 0)
         """The last result of measure_files()."""
+        self.excess_bytes = BOUNDLESS_BYTES
+        """The free space beyond the amount at which the disk stops puts."""
         self._purge_due_s = self._measure_due_s = 0.0
         self._view_is_old = False
         self._wanting_space: list[Defragment] = []
@@ -89,11 +95,13 @@ class StoreMaintenance:
         applier, backend = self._applier, self._applier.store.backend
         if asked.is_scarce:
             self._file_sizes = measure_files(backend)
-        files_bytes, in_use_bytes = self._file_sizes
+        self.excess_bytes = asked.excess_bytes
+        (files_bytes, in_use_bytes), emptying_bytes = self._file_sizes, applier.store.emptying_bytes()
         update = StoreSizeUpdate(
             data_bytes=applier.data_bytes,
             files_bytes=files_bytes,
-            returning_bytes=returning_bytes(applier.data_bytes, in_use_bytes),
+            needed_bytes=needed_bytes(applier.data_bytes, in_use_bytes, emptying_bytes),
+            emptying_bytes=emptying_bytes,
             rewriting_bytes=backend.rewriting_bytes() if asked.is_scarce else 0,
             lacks_space=applier.lacks_space,
         )
@@ -114,9 +122,15 @@ class StoreMaintenance:
         # Collecting garbage may take seconds. It has another worker, so that the janitor goes on linking new files.
         if not self._collecting:
             self._collecting = True
-            fullness = self._applier.quota.used_part(self._file_sizes[0])
-            collect = partial(self._applier.store.backend.collect_garbage, fullness)
+            backend = self._applier.store.backend
+            collect = partial(backend.collect_garbage, self._fullness(), lacks_space=self.excess_bytes <= 0)
             self._replies.run_in_worker(self._defragmenter, partial(finds_space, collect), self._end_collection)
+
+    def _fullness(self) -> float:
+        """Return the size of the files as a part of the quota, or of the size that the disk allows if that is less."""
+        files_bytes, growth_bytes = self._file_sizes[0], self.excess_bytes / SPACE_PER_FILE_BYTE
+        of_disk = files_bytes / (files_bytes + growth_bytes) if growth_bytes > 0 else 1.0
+        return max(self._applier.quota.used_part(files_bytes), of_disk)
 
     def _end_collection(self, _: bool) -> None:
         self._collecting = False

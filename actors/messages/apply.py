@@ -115,6 +115,12 @@ class ReportStoreSize(NamedTuple):
     reply_to: Address[StoreSizeUpdate]
     is_scarce: bool
     """Whether the disk has little space. The files are then measured now, because fast writes fill it in a second."""
+    excess_bytes: int
+    """The free space beyond the amount at which puts stop."""
+
+
+class HurryRemoval:
+    """A write waits for the space of a running compaction, which therefore makes no more pauses."""
 
 
 class MarkForRebuild(NamedTuple):
@@ -161,6 +167,7 @@ ApplyMessage = (
     | LocalQuery
     | ReportApplied
     | ReportStoreSize
+    | HurryRemoval
     | MarkForRebuild
     | ConfirmCopy
     | EmptyStoreLog

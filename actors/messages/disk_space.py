@@ -40,8 +40,10 @@ class StoreSizeUpdate(NamedTuple):
     data_bytes: int
     """The size that the quota limits."""
     files_bytes: int
-    returning_bytes: int
-    """The free space that a return by snapshot would need."""
+    needed_bytes: int
+    """The free space that the member needs (core/alarms/needed_space.py)."""
+    emptying_bytes: int
+    """The part of that space without which no puts are accepted."""
     rewriting_bytes: int = 0
     """The part of the files that may currently be rewritten."""
     lacks_space: bool = False

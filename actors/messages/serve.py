@@ -110,6 +110,8 @@ class DiskSpaceUpdate(NamedTuple):
     """Space for requests that make the store grow."""
     entries_bytes: int
     """Space for any other requests, including the tombstones that they cause."""
+    is_waiting: bool = False
+    """Whether there is no space for growth, but the store may free some soon."""
 
     @property
     def takes_entries(self) -> bool:
@@ -119,7 +121,7 @@ class DiskSpaceUpdate(NamedTuple):
     @property
     def refuses_growth(self) -> bool:
         """Whether only requests that free space are accepted."""
-        return self.growth_bytes == 0
+        return self.growth_bytes == 0 and not self.is_waiting
 
 
 class KeepAliveResults(NamedTuple):

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.core.alarms.copy_mark import COPY_MARK
+from actcd.core.alarms.needed_space import needed_bytes
 from actcd.core.mvcc.backend import measure_files
 
 if TYPE_CHECKING:
@@ -111,10 +112,11 @@ class DataSize(NamedTuple):
 
 
 class FileSizes(NamedTuple):
-    """The size of the store's files and the part of it that is in use, in bytes."""
+    """The size of the store's files and the free space that a copy of the store needs, in bytes."""
 
     def answer(self, applier: Applier) -> tuple[int, int]:
-        return measure_files(applier.store.backend)
+        files_bytes, in_use_bytes = measure_files(applier.store.backend)
+        return files_bytes, needed_bytes(applier.data_bytes, in_use_bytes)
 
 
 class LeaseKeys(NamedTuple):

@@ -112,7 +112,7 @@ class SeatedMember:
             self._replies.query(FileSizes(), partial(with_sizes, known._replace(is_copy=bool(mark))))
 
         def with_sizes(known: Report, sizes: tuple[int, int]) -> None:
-            known = known._replace(files_bytes=sizes[0], store_bytes=sizes[1])
+            known = known._replace(files_bytes=sizes[0], needed_bytes=sizes[1])
             self._replies.query(CurrentRevision(), partial(with_revision, known))
 
         def with_revision(known: Report, revision: int) -> None:

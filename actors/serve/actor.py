@@ -179,7 +179,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
         )
         prefix_limits = PrefixLimits(self.admission)
         self.writes = ServerWrites(
-            refs.raft,
+            refs,
             me,
             headers.member_id,
             request_ids,
@@ -189,6 +189,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
             self._authenticator,
             prefix_limits,
             self._schedule_flush,
+            self._now_s,
         )
         self.queries = ServerQueries(
             refs,
@@ -475,6 +476,7 @@ class ServeActor(NodeActor[ServeMessage], EtcdServer):
 
     def _fail_all(self, error: EtcdError) -> None:
         status = status_of(error)
+        self.writes.fail_held(status)
         self._proposals.fail_all(status)
         self.reads.fail_all(status)
         for stream in self.watches.streams():

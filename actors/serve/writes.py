@@ -6,10 +6,12 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Final
 
+from actcd.actors.messages.apply import HurryRemoval
 from actcd.actors.messages.raft import Propose
 from actcd.actors.messages.serve import DiskSpaceUpdate
+from actcd.actors.serve.held_writes import HeldWrites
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
-from actcd.core.alarms.quota import GrowthBudget
+from actcd.core.alarms.quota import GrowthBudget, Room
 from actcd.core.apply.cost import deletion_cost
 from actcd.core.apply.guarded import touches
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
@@ -31,21 +33,23 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.actors.extensions.write_guards import WriteGuards
-    from actcd.actors.messages.raft import RaftMessage
     from actcd.actors.messages.serve import ServeMessage
     from actcd.actors.runtime.address import Address
     from actcd.actors.serve.authenticator import Authenticator
-    from actcd.actors.serve.options import ServerOptions
+    from actcd.actors.serve.held_writes import HeldWrite
+    from actcd.actors.serve.options import ActorRefs, ServerOptions
     from actcd.actors.serve.prefix_limits import PrefixLimits
     from actcd.actors.serve.proposal_queue import ProposalQueue
     from actcd.actors.serve.reads import ServerReads
     from actcd.core.request_id import RequestIds
-    from actcd.net.rpc import Call
+    from actcd.net.rpc import Call, Status
     from actcd.proto.rpc_pb2 import DeleteRangeRequest, TxnRequest
 
 ACCEPTED_DELETION_BYTES: Final = 256 << 10
 """Deletions up to this cost are accepted even on a full disk, so that clients can always free space in steps. The last
 part of the reserve has room for them."""
+
+_AWAITED: Final = (Room.AFTER_REMOVAL, Room.AFTER_MEASUREMENT)
 
 
 class ServerWrites:
@@ -53,7 +57,7 @@ class ServerWrites:
 
     def __init__(
         self,
-        raft: Address[RaftMessage],
+        refs: ActorRefs,
         listener: Address[ServeMessage],
         member_id: MemberId,
         request_ids: RequestIds,
@@ -63,9 +67,10 @@ class ServerWrites:
         authenticator: Authenticator,
         prefix_limits: PrefixLimits,
         schedule_flush: Callable[[], float],
+        now_s: Callable[[], float],
     ) -> None:
         """*schedule_flush* flushes *proposals* at the end of this turn of the loop, and returns the turn's time."""
-        self._raft = raft
+        self._refs = refs
         self._listener = listener
         self._member_id = member_id
         self._ids = request_ids
@@ -77,7 +82,9 @@ class ServerWrites:
         self._authenticator = authenticator
         self._prefix_limits = prefix_limits
         self._schedule_flush = schedule_flush
+        self._now_s = now_s
         self._budget = GrowthBudget(options.quota)
+        self._held = HeldWrites()
         self._disk = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
         self.guards: WriteGuards | None = None
         self._guarded: tuple[bytes, ...] = ()
@@ -101,13 +108,14 @@ class ServerWrites:
     def refuses_growth(self) -> bool:
         return self._disk.refuses_growth
 
-    def check_quota(self, call: Call, cost: int) -> bool:
-        within_quota = self._budget.within_quota(cost)
-        if within_quota and self._budget.within_disk(cost):
-            return True
-        # A full disk raises no alarm in the cluster, because it concerns only this member.
-        self._refuse_growth(call, raise_alarm=not within_quota)
-        return False
+    def propose_growing(self, call: Call, tag: bytes, body: bytes, cost: int) -> None:
+        room = self._room_for(cost)
+        if room not in _AWAITED:
+            self._propose_if_enough(call, tag, body, room)
+        elif not self._held.add(call, tag, body, cost, self._now_s()):
+            refuse(call, TooManyRequests())
+        elif len(self._held) == 1:
+            self._hurry()
 
     def check_deletions(self, call: Call, request: DeleteRangeRequest | TxnRequest) -> bool:
         space_bytes = self._disk.entries_bytes
@@ -140,17 +148,48 @@ class ServerWrites:
         self._is_inside = additions.is_inside
 
     def set_data_bytes(self, data_bytes: int, is_shrinking: bool) -> None:
+        has_shrunk = self._budget.is_shrinking and not is_shrinking
         self._budget.set_data_bytes(data_bytes, is_shrinking)
+        if has_shrunk:
+            self._review_held()
 
     def set_disk(self, disk: DiskSpaceUpdate) -> None:
         self._disk = disk
-        self._budget.set_disk_bytes(disk.growth_bytes)
+        self._budget.set_disk_bytes(disk.growth_bytes - self._proposals.pending_bytes, is_full=disk.refuses_growth)
+        self._review_held()
 
     def tick(self) -> None:
-        """Allow the alarm to be proposed again."""
         self._alarm_proposed = False
+        self._review_held()
+        if self._held:
+            self._hurry()
+
+    def fail_held(self, status: Status) -> None:
+        self._held.review(lambda _write: False, lambda write: write.call.fail(status))
 
     # -- steps -------------------------------------------------------------------------------------------------------
+
+    def _room_for(self, cost: int) -> Room:
+        return self._budget.room_for(cost, self._proposals.pending_bytes)
+
+    def _propose_if_enough(self, call: Call, tag: bytes, body: bytes, room: Room) -> None:
+        if room is Room.ENOUGH:
+            self.propose(call, tag, body)
+        else:  # a full disk raises no alarm in the cluster, because it concerns only this member
+            self._refuse_growth(call, raise_alarm=room is Room.OVER_QUOTA)
+
+    def _hurry(self) -> None:
+        if self._budget.is_shrinking:
+            self._refs.apply.tell(HurryRemoval())
+
+    def _review_held(self) -> None:
+        self._held.review(self._must_wait, self._release)
+
+    def _must_wait(self, write: HeldWrite) -> bool:
+        return self._room_for(write.cost) in _AWAITED and self._now_s() < write.until_s
+
+    def _release(self, write: HeldWrite) -> None:
+        self._propose_if_enough(write.call, write.tag, write.body, self._room_for(write.cost))
 
     def _refusal(self) -> EtcdError | None:
         """Return why this member accepts no new write now."""
@@ -188,7 +227,7 @@ class ServerWrites:
         alarm = AlarmRequest(action=AlarmRequest.ACTIVATE, memberID=self._member_id, alarm=AlarmType.NOSPACE)
         _, header = self._ids.make_with_header()
         data = InternalRaftRequest(alarm=alarm).SerializeToString() + header
-        self._raft.tell(Propose([(RequestId(0), data)], self._listener))
+        self._refs.raft.tell(Propose([(RequestId(0), data)], self._listener))
 
     def _propose_as(self, call: Call, tag: bytes, body: bytes, identity: AuthInfo) -> None:
         if identity == ANONYMOUS and tag != tags.ENTRY_AUTH_STATUS:

@@ -60,8 +60,8 @@ class KvService:
             self._writes.propose(call, tags.ENTRY_PUT, payload)
             return
         request = decode_entry(call, PutRequest, tags.ENTRY_PUT, payload, check_put)
-        if request is not None and self._writes.check_quota(call, put_cost(request)):
-            self._writes.propose(call, tags.ENTRY_PUT, reencode(request))
+        if request is not None:
+            self._writes.propose_growing(call, tags.ENTRY_PUT, reencode(request), put_cost(request))
 
     def delete_range(self, call: Call, payload: bytes) -> None:
         size_bytes = len(payload)
@@ -116,8 +116,8 @@ class KvService:
             refuse(call, error)
             return
         if not is_read_only(request):
-            if self._writes.check_quota(call, txn_cost(request)) and self._writes.check_deletions(call, request):
-                self._writes.propose(call, tags.ENTRY_TXN, reencode(request))
+            if self._writes.check_deletions(call, request):
+                self._writes.propose_growing(call, tags.ENTRY_TXN, reencode(request), txn_cost(request))
         elif is_serializable(request):
             self._read_only_txn(call, request)
         else:
@@ -125,8 +125,8 @@ class KvService:
 
     def _propose_checked(self, call: Call, checked: tuple[bytes, int, TxnRequest]) -> None:
         body, cost, deletions = checked
-        if self._writes.check_quota(call, cost) and self._writes.check_deletions(call, deletions):
-            self._writes.propose(call, tags.ENTRY_TXN, body)
+        if self._writes.check_deletions(call, deletions):
+            self._writes.propose_growing(call, tags.ENTRY_TXN, body, cost)
 
     def _get(self, call: Call, key: bytes, payload: bytes) -> None:
         times = self._reads.times

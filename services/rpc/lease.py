@@ -62,11 +62,11 @@ class LeaseService:
         """Grant a lease.  With id 0, the server chooses the id."""
         writes = self._node.writes
         request = decode_entry(call, LeaseGrantRequest, tags.ENTRY_LEASE_GRANT, payload, check_grant)
-        if request is None or not writes.check_quota(call, LEASE_COST_BYTES):
+        if request is None:
             return
         if request.ID == 0:
             request.ID = writes.make_lease_id()
-        writes.propose(call, tags.ENTRY_LEASE_GRANT, reencode(request))
+        writes.propose_growing(call, tags.ENTRY_LEASE_GRANT, reencode(request), LEASE_COST_BYTES)
 
     def revoke(self, call: Call, payload: bytes) -> None:
         """Revoke a lease, and delete its keys."""

@@ -169,6 +169,12 @@ class Listener:
         """Propose a put for each of *calls*, all in one turn."""
         self.turn(*[lambda call=call: self.actor.writes.propose(call, PUT_TAG, body) for call in calls])
 
+    def grow(self, cost: int, call: FakeCall | None = None) -> FakeCall:
+        """Propose a put of this *cost*, and return its call."""
+        call = call or FakeCall()
+        self.turn(lambda: self.actor.writes.propose_growing(call, PUT_TAG, BODY, cost))
+        return call
+
     def ids(self) -> list[RequestId]:
         """Return the ids of all proposals."""
         return [request_id for message in self.raft.of(Propose) for request_id, _ in message.proposals]

@@ -17,6 +17,7 @@ from actcd.actors.apply.subscribers import BATCHES_PER_BARRIER
 from actcd.actors.messages.apply import (
     ApplyEntries,
     Defragment,
+    HurryRemoval,
     InstallSnapshot,
     LocalQuery,
     MarkForRebuild,
@@ -39,7 +40,8 @@ from actcd.actors.messages.watch import RevisionsApplied
 from actcd.actors.messages.worker import Work
 from actcd.actors.read_index import ROUND_RETRY_S
 from actcd.actors.runtime.actor import NodeActor
-from actcd.core.alarms.space_warning import returning_bytes
+from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
+from actcd.core.alarms.needed_space import emptying_bytes, needed_bytes
 from actcd.core.auth.tokens import TokensDropped
 from actcd.core.errors import NoSpace, UserEmpty
 from actcd.core.lease.lease_events import Checkpointed, Granted, LeaseEvent, Promote, Revoked
@@ -618,22 +620,54 @@ def overwritten(quota_bytes):
 
 
 @pytest.mark.parametrize("kind", ["put", "txn"])
-@pytest.mark.parametrize(("value_bytes", "raises_alarm"), [(9000, False), (11_000, True)])
-def test_compacted_records_raise_no_alarm_before_they_are_removed(kind, value_bytes, raises_alarm):
+def test_compacted_records_delay_no_entry_and_raise_no_alarm(kind):
     """A member that catches up applies the next write at once, whereas the others had time for the removal."""
     machine, compaction = overwritten(12_000)
-    put = PutRequest(key=b"b", value=bytes(value_bytes))
+    machine.tell(ObserveOutcomes(OWNER, machine.listener))
+    put = PutRequest(key=b"b", value=bytes(9000))
     request = put if kind == "put" else TxnRequest(success=[{"request_put": put}])
     machine.apply(compaction, machine.log.request(**{kind: request})[0])
-    confirm_read(machine, 12)
-    assert (machine.applier.store.revision, bool(machine.of(Propose))) == (12, raises_alarm)
+    assert (machine.applier.store.revision, machine.applier.store.compaction.removed_count) == (12, 0)
+    assert (type(machine.of(Completed)[-1].outcomes[-1][1]), machine.of(ReadIndex)) == (bytes, [])
 
 
-@pytest.mark.parametrize(("value_bytes", "removed_count"), [(1300, 0), (1400, 1), (3000, 2)])
-def test_a_put_waits_only_until_it_fits(value_bytes, removed_count):
+@pytest.mark.parametrize(("value_bytes", "raises_alarm"), [(9000, False), (11_000, True)])
+def test_a_store_above_its_quota_is_checked_again_after_a_removal_without_pauses(value_bytes, raises_alarm):
     machine, compaction = overwritten(12_000)
     machine.apply(compaction, machine.log.put(b"b", bytes(value_bytes)))
-    assert machine.applier.store.compaction.removed_count == removed_count
+    machine.tell(Tick(0.0))
+    assert not machine.applier.store.compaction.running
+    machine.apply(machine.log.put(b"c"))
+    assert bool(machine.of(ReadIndex)) == raises_alarm
+
+
+def test_a_removal_makes_no_pauses_for_a_waiting_write_but_the_next_one_does():
+    machine, compaction = overwritten(1 << 20)
+    machine.apply(compaction)
+    machine.tell(Tick(0.0))
+    assert machine.applier.store.compaction.removed_count == 0
+    machine.tell(HurryRemoval())
+    assert machine.of(Published)[-1][3:5] == (machine.applier.data_bytes, False)
+    machine.tell(HurryRemoval())
+    machine.apply(machine.log.put(b"a"), machine.log.request(compaction=CompactionRequest(revision=12))[0])
+    machine.tell(Tick(0.0))
+    assert machine.applier.store.compaction.running
+
+
+def test_a_removal_waits_for_the_writer_and_reports_its_progress(monkeypatch):
+    """Its staged rows would otherwise stop the applying of entries, and with it all reads."""
+    machine, compaction = overwritten(1 << 20)
+    machine.write()
+    monkeypatch.setattr("actcd.actors.apply.background_compaction.STAGED_BYTES_MAX", 5 * ROW_SIZE_BYTES)
+    machine.apply(compaction)
+    machine.tell(HurryRemoval())
+    machine.tell(Tick(0.0))
+    assert machine.applier.store.compaction.removed_count == 2  # with the compaction's mark, these are five rows
+    assert machine.of(Published)[-1][3:5] == (machine.applier.data_bytes, True)
+    for _ in range(5):
+        machine.write()
+        machine.tell(Tick(0.0))
+    assert not machine.applier.store.compaction.running
 
 
 @pytest.mark.parametrize(("compacted_at", "raises_alarm"), [(2, True), (11, False)])
@@ -670,34 +704,6 @@ def test_a_lost_read_for_the_alarm_is_repeated():
     assert len(machine.of(ReadIndex)) == 2
 
 
-def test_an_entry_that_only_go_decodes_waits_for_no_removal():
-    machine, _ = overwritten(100)
-    assert machine.applier.critical_cost(machine.log.entry(b"\x22\x05ab")) == 0
-
-
-def test_a_long_removal_is_written_while_an_entry_waits_for_it(monkeypatch):
-    machine, compaction = overwritten(12_000)
-    machine.write()
-    monkeypatch.setattr("actcd.actors.apply.store_writer.BATCH_BYTES", 4 * ROW_SIZE_BYTES)
-    machine.apply(compaction, machine.log.put(b"b", bytes(9000)))
-    machine.writer.take()[0].job()
-    assert Store.open(machine.backend).applied_index == compaction.index
-
-
-@pytest.mark.parametrize("case", ["far from the quota", "a deletion", "an active alarm"])
-def test_an_entry_that_cannot_raise_the_alarm_waits_for_no_removal(case):
-    machine, compaction = overwritten(1 << 20 if case == "far from the quota" else 100)
-    entries = [compaction]
-    if case == "an active alarm":
-        alarm = AlarmRequest(action=AlarmRequest.ACTIVATE, memberID=MEMBER, alarm=AlarmType.NOSPACE)
-        entries.append(machine.log.request(alarm=alarm)[0])
-    delete = {"delete_range": DeleteRangeRequest(key=b"a")}
-    entries.append(machine.log.request(**delete)[0] if case == "a deletion" else machine.log.put(b"b", bytes(1000)))
-    machine.apply(*entries)
-    assert machine.applier.store.applied_index == entries[-1].index
-    assert machine.applier.store.compaction.removed_count == 0
-
-
 def test_listeners_get_the_size_with_each_batch_and_at_the_end_of_a_removal():
     machine, compaction = overwritten(1 << 20)
     full_bytes = machine.applier.data_bytes
@@ -709,8 +715,8 @@ def test_listeners_get_the_size_with_each_batch_and_at_the_end_of_a_removal():
     assert machine.of(Published)[-1][3:5] == (full_bytes // 10, False)
 
 
-def reported_sizes(machine, *, is_scarce=False):
-    machine.tell(ReportStoreSize(machine.listener, is_scarce))
+def reported_sizes(machine, *, is_scarce=False, excess_bytes=BOUNDLESS_BYTES):
+    machine.tell(ReportStoreSize(machine.listener, is_scarce, excess_bytes))
     return machine.of(StoreSizeUpdate)[-1]
 
 
@@ -744,21 +750,54 @@ def test_the_room_for_a_return_follows_from_the_data_and_the_files_in_use():
     machine = Machine(backend=Indexed())
     machine.apply(machine.log.put(b"a"))
     sizes = reported_sizes(machine, is_scarce=True)
-    assert sizes.returning_bytes == returning_bytes(sizes.data_bytes, 5000)
+    assert sizes.needed_bytes == needed_bytes(sizes.data_bytes, 5000)
 
 
-def test_the_cleaner_compares_the_files_with_the_quota():
+@pytest.mark.parametrize(
+    ("quota_bytes", "excess_bytes", "fullness", "lacks_space"),
+    [(500, 4000, 2, False), (4000, 4000, 0.5, False), (4000, 1, 4000 / 4001, False), (4000, 0, 1, True)],
+)
+def test_the_cleaner_compares_the_files_with_the_quota_and_the_disk(quota_bytes, excess_bytes, fullness, lacks_space):
     class Cleaned(MemoryBackend):
-        def collect_garbage(self, fullness=0.0):
-            self.fullness = fullness
+        def files_bytes(self):
+            return 1000
 
-    machine = Machine(quota_bytes=1000, backend=Cleaned())
-    machine.apply(machine.log.put(b"a"))
-    machine.write()
-    files_bytes = reported_sizes(machine, is_scarce=True).files_bytes
+        def collect_garbage(self, fullness=0.0, *, lacks_space=False):
+            self.asked = fullness, lacks_space
+
+    machine = Machine(quota_bytes=quota_bytes, backend=Cleaned())
+    reported_sizes(machine, is_scarce=True, excess_bytes=excess_bytes)
     machine.tell(Tick(10.0))
     machine.defragmenter.take()[0].job()
-    assert machine.backend.fullness == files_bytes / 1000
+    assert machine.backend.asked == (fullness, lacks_space)
+
+
+def test_the_space_for_a_deletion_is_needed_until_it_is_written(machine):
+    machine.apply(*[machine.log.put(key) for key in (b"a", b"bb", b"bb", b"ccc")])
+    machine.write()
+    assert reported_sizes(machine).emptying_bytes == emptying_bytes(3, 6)
+    machine.apply(machine.log.request(delete_range=DeleteRangeRequest(key=b"b", range_end=b"d"))[0])
+    assert reported_sizes(machine).emptying_bytes == emptying_bytes(3, 6 + 2 * 2)  # a tombstone's key has a tag
+    machine.write()
+    assert reported_sizes(machine).emptying_bytes == emptying_bytes(1, 1)
+
+
+def test_each_shortage_of_space_saves_one_snapshot_so_that_the_log_can_shrink(machine):
+    counts = []
+    for excess_bytes in (1, 0, 0, 1, 0):
+        machine.apply(machine.log.put(b"a"))
+        reported_sizes(machine, excess_bytes=excess_bytes)
+        for _ in range(3):
+            machine.write()
+        counts.append(len(machine.of(SaveSnapshot)))
+    assert counts == [0, 1, 1, 1, 2]
+
+
+def test_a_defragmentation_does_not_wait_for_a_batch_that_lacks_space(machine):
+    machine.apply(machine.log.put(b"a"))
+    machine.applier.lacks_space = True
+    machine.tell(Defragment(7, machine.listener))
+    assert len(machine.defragmenter.take()) == 1
 
 
 def test_files_are_removed_in_the_background() -> None:
@@ -974,7 +1013,7 @@ def test_nothing_else_is_written_while_an_installation_waits_for_space(machine):
     machine.tell(InstallSnapshot(machine.applier.raft_snapshot(), machine.raft))
     for _ in range(6):
         machine.work()
-    machine.tell(ReportStoreSize(machine.listener, is_scarce=False))
+    machine.tell(ReportStoreSize(machine.listener, False, BOUNDLESS_BYTES))
     assert (machine.of(StoreSizeUpdate)[-1].lacks_space, len(machine.of(SaveSnapshot))) == (True, 1)
 
     machine.is_full, machine.coming = False, contents(machine.backend)

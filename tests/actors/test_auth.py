@@ -154,10 +154,10 @@ def test_anonymous_callers_cannot_raise_the_alarm() -> None:
     """A request above the remaining quota raises an alarm that stops all writes, so its sender must be identified."""
     listener = Guarded(quota_bytes=1000)
     refused, full = call(), call(Guarded.TOKEN)
-    listener.turn(lambda: listener.actor.writes.check_quota(refused, 2000))
+    listener.grow(2000, refused)
     assert failure(refused) == EMPTY
     assert listener.proposed() == []
-    listener.turn(lambda: listener.actor.writes.check_quota(full, 2000))
+    listener.grow(2000, full)
     assert failure(full) == (Code.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
     assert len(listener.proposed()) == 1
     listener.loop.close()

@@ -14,7 +14,7 @@ from actcd.actors.messages.raft import LogSpaceUpdate, ReportUnapplied
 from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.actors.messages.wal import ObserveDiskFull
 from actcd.actors.messages.worker import Work
-from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, DiskSpaceMonitor
+from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, GROWN_PER_BYTE, SHORTAGE_S_MAX, DiskSpaceMonitor
 from actcd.core.alarms.quota_warning import QuotaWarning
 from actcd.core.metrics import Sample
 from actcd.storage.reserve import ReserveFile
@@ -35,6 +35,7 @@ class Positive:
 SOME = Positive()
 FOLDER = Path("/data/member")
 RESERVE_BYTES = 1000
+WAITING = DiskSpaceUpdate(0, SOME, is_waiting=True)
 PLENTY = DiskSpaceUpdate(BOUNDLESS_BYTES, SOME)
 
 
@@ -55,7 +56,7 @@ class Disk:
         )
         self.measured_bytes = self.store_bytes = 10 * RESERVE_BYTES
         self.unapplied_bytes = 0
-        self.returning_bytes = -(1 << 40)
+        self.needed_bytes, self.emptying_bytes = -(1 << 40), 0
         self.lacks_space = False
         self.is_published = True
         self.reserve = ReserveFile(FOLDER / "reserve", self.fs)
@@ -73,6 +74,7 @@ class Disk:
             apply=self.apply,
             raft=self.raft,
             worker=self.worker,
+            clock=self.dispatcher.clock,
             logger=self.dispatcher.logger,
         )
         assert self.wal.take() == [ObserveDiskFull(self.actor.actor_ref)]
@@ -84,8 +86,9 @@ class Disk:
         self.fs.capacity_bytes = 100_000
         self.others.truncate(100_000 - self.reserve.held_bytes - free_bytes)
 
-    def tick(self) -> None:
+    def tick(self, after_s: float = 0.0) -> None:
         """Send a tick, and answer the actor's queries."""
+        self.dispatcher.clock.now_s += after_s
         self.dispatcher.tell(self.actor, Tick(0.0))
         self.answer()
 
@@ -93,7 +96,10 @@ class Disk:
         """Answer as the raft core and the store, and run the worker's jobs if it *works*."""
         for asked in self.apply.take():
             size_bytes = self.store_bytes if asked.is_scarce else self.measured_bytes
-            asked.reply_to.tell(StoreSizeUpdate(1, size_bytes, self.returning_bytes, 0, self.lacks_space))
+            self.excess_bytes = asked.excess_bytes
+            asked.reply_to.tell(
+                StoreSizeUpdate(1, size_bytes, self.needed_bytes, self.emptying_bytes, 0, self.lacks_space)
+            )
         for asked in self.raft.of(ReportUnapplied):
             asked.reply_to.tell(UnappliedEntries(self.unapplied_bytes, alone=True))
         self.raft.messages = [each for each in self.raft.messages if not isinstance(each, ReportUnapplied)]
@@ -147,8 +153,11 @@ def test_growth_is_refused_before_entries_are(disk: Disk) -> None:
     """The reserve is released step by step, for requests that free space."""
     disk.leave(50)
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(0, SOME)]
+    assert disk.listener.take() == [WAITING]
     assert (disk.reserve.held_bytes, disk.raft.take()) == (800, [LogSpaceUpdate(246)])
+    assert not disk.dispatcher.log.entries
+    disk.tick(SHORTAGE_S_MAX)
+    assert disk.listener.take() == [DiskSpaceUpdate(0, SOME)]
     assert disk.dispatcher.logged("the disk is nearly full; only requests that free space are accepted")
     for _ in range(4):
         disk.leave(10)
@@ -162,6 +171,21 @@ def test_growth_is_refused_before_entries_are(disk: Disk) -> None:
     assert now.growth_bytes > 0
     assert disk.reserve.held_bytes == RESERVE_BYTES
     assert disk.dispatcher.logged("there is space on the disk again; writes are accepted")
+
+
+def test_the_store_and_the_operator_learn_how_much_space_is_missing(disk):
+    disk.emptying_bytes = 9000
+    disk.leave(5000)
+    disk.tick()
+    disk.tick(SHORTAGE_S_MAX)
+    assert disk.excess_bytes == 5000 - 9000 - RESERVE_BYTES // 4
+    [line] = disk.dispatcher.log.entries
+    disk.leave(5000 + line["missing_bytes"] - 1)
+    disk.tick()
+    assert disk.listener.take()[-1].refuses_growth
+    disk.leave(5000 + line["missing_bytes"])
+    disk.tick()
+    assert disk.listener.take()[-1].growth_bytes > 0
 
 
 def test_while_space_is_scarce_the_store_is_measured_each_time(disk: Disk) -> None:
@@ -181,6 +205,7 @@ def test_there_is_a_metric_for_alerts(disk: Disk, free_bytes: int, value: int) -
     metrics = FakeMailbox()
     disk.leave(free_bytes)
     disk.tick()
+    disk.tick(SHORTAGE_S_MAX)
     disk.dispatcher.tell(disk.actor, Collect(3, metrics))
     samples = [Sample("actcd_disk_refuses_growth", value), Sample("actcd_disk_missing_bytes", 0)]
     assert metrics.take() == [Collected(3, samples)]
@@ -191,7 +216,7 @@ def test_scarce_space_is_reported_with_each_tick(disk: Disk) -> None:
     disk.leave(3000)
     for _ in range(2):
         disk.tick()
-        assert disk.listener.take() == [DiskSpaceUpdate(1000, SOME)]
+        assert disk.listener.take() == [DiskSpaceUpdate(3000 // GROWN_PER_BYTE, SOME)]
 
 
 def test_several_listeners_share_the_space(disk: Disk) -> None:
@@ -201,7 +226,7 @@ def test_several_listeners_share_the_space(disk: Disk) -> None:
     other.take()
     disk.leave(3000)
     disk.tick()
-    assert disk.listener.take() == other.take() == [DiskSpaceUpdate(500, SOME)]
+    assert disk.listener.take() == other.take() == [DiskSpaceUpdate(1500 // GROWN_PER_BYTE, SOME)]
 
 
 def test_unapplied_entries_count(disk: Disk) -> None:
@@ -209,7 +234,7 @@ def test_unapplied_entries_count(disk: Disk) -> None:
     disk.leave(3000)
     disk.unapplied_bytes = 400
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(600, SOME)]
+    assert disk.listener.take() == [DiskSpaceUpdate(1800 // GROWN_PER_BYTE, SOME)]
 
 
 def test_a_log_without_space_stops_all_writes(disk: Disk) -> None:
@@ -234,7 +259,7 @@ def test_a_failed_write_of_the_log_first_gets_space_from_the_reserve(disk: Disk,
     disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=True))
     disk.tick()
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(0, SOME)]
+    assert disk.listener.take() == [WAITING]
     disk.dispatcher.tell(disk.actor, DiskFullUpdate(full=True))
     disk.tick()
     assert disk.listener.take() == [DiskSpaceUpdate(0, entries_bytes=0)]
@@ -254,7 +279,7 @@ def test_a_reserve_that_is_being_deleted_is_not_counted_as_lost(disk: Disk, monk
     monkeypatch.setattr(disk.fs, "remove", remove_slowly)
     disk.reserve.give_up()
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(0, SOME)]
+    assert disk.listener.take() == [WAITING]
 
 
 def test_a_deleted_reserve_is_created_again(disk: Disk) -> None:
@@ -262,7 +287,7 @@ def test_a_deleted_reserve_is_created_again(disk: Disk) -> None:
     disk.leave(0)
     disk.fs.remove(FOLDER / "reserve")
     disk.tick()
-    assert disk.listener.take() == [DiskSpaceUpdate(0, SOME)]
+    assert disk.listener.take() == [WAITING]
     assert (disk.reserve.held_bytes, disk.raft.take()) == (250, [LogSpaceUpdate(229)])
 
 
@@ -279,7 +304,7 @@ def test_a_disk_without_preallocation_is_not_tried_again(disk: Disk) -> None:
 
 def test_a_growing_store_is_reported_once_at_each_mark(disk):
     for percent in (49, 50, 48, 51, 95, 99, 30, 55):
-        disk.dispatcher.tell(disk.actor, StoreSizeUpdate(percent << 30, 200 << 30, 0))
+        disk.dispatcher.tell(disk.actor, StoreSizeUpdate(percent << 30, 200 << 30, 0, 0))
     lines = disk.dispatcher.log.entries
     assert [line["percent"] for line in lines] == [50, 95, 55]
     assert "set auto-compaction-retention" in lines[0]["advice"]
@@ -292,7 +317,7 @@ def missing_bytes(disk):
 
 def test_a_disk_without_room_for_a_return_by_snapshot_is_reported_once(disk):
     """It is reported again only after the disk has had a quarter more than it needs."""
-    disk.returning_bytes, seen = 8000, []
+    disk.needed_bytes, seen = 8000, []
     disk.tick()  # the reserve gets its size
     for free_bytes in (8000, 7999, 5000, 9999, 7000, 10_000, 7500):
         disk.leave(free_bytes)

@@ -282,23 +282,12 @@ def test_on_a_full_disk_writes_are_rejected_until_there_is_space(listener: Liste
 
 def test_on_a_nearly_full_disk_only_growth_is_refused(listener: Listener) -> None:
     """Deletes free space. There is no alarm, because other members may have space, and it would never end."""
-    refused = FakeCall()
     assert listener.actor.writes.fits_bytes > 0
     listener.tell(DiskSpaceUpdate(0, entries_bytes=1))
     assert listener.actor.writes.fits_bytes < 0
-    assert not listener.actor.writes.check_quota(refused, 1)
-    assert listener.actor.writes.check_quota(FakeCall(), 0)
-    assert failure(refused) == (Code.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
+    assert failure(listener.grow(1)) == (Code.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
     assert listener.raft.of(Propose) == []
-
-
-def test_accepted_requests_count_until_the_next_check_of_the_disk(listener: Listener) -> None:
-    """A hundred puts of a megabyte may arrive between two checks, and would all find the same free space."""
-    listener.tell(DiskSpaceUpdate(3 * len(BODY), entries_bytes=1))
-    listener.propose(FakeCall(), FakeCall())
-    assert not listener.actor.writes.check_quota(FakeCall(), len(BODY))
-    listener.tell(DiskSpaceUpdate(3 * len(BODY), entries_bytes=1))
-    assert listener.actor.writes.check_quota(FakeCall(), len(BODY))
+    assert (listener.grow(0).status, len(listener.ids())) == (None, 1)
 
 
 def test_a_nearly_full_disk_is_reported_as_an_alarm_of_this_member(listener: Listener) -> None:
@@ -326,26 +315,15 @@ def test_over_the_quota_the_call_is_refused_and_the_alarm_proposed() -> None:
     """One alarm per tick is enough."""
     listener = with_quota()
     listener.publish(data_bytes=9_500)
-    small, large, again = FakeCall(), FakeCall(), FakeCall()
-    assert listener.actor.writes.check_quota(small, 499)
-    assert not listener.actor.writes.check_quota(large, 500)
-    assert not listener.actor.writes.check_quota(again, 500)
+    assert (listener.grow(499).status, len(listener.raft.take())) == (None, 1)
+    large, again = listener.grow(500), listener.grow(500)
     assert failure(large) == failure(again) == (Code.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded")
     [propose] = listener.raft.of(Propose)
     alarm = InternalRaftRequest.FromString(propose.proposals[0][1]).alarm
     assert (alarm.memberID, alarm.alarm) == (MEMBER, AlarmType.NOSPACE)
     listener.pass_time(0.1)
-    listener.actor.writes.check_quota(FakeCall(), 500)
+    listener.grow(500)
     assert len(listener.raft.of(Propose)) == 2
-    listener.loop.close()
-
-
-def test_during_a_removal_the_applier_decides_on_the_quota() -> None:
-    listener = with_quota()
-    listener.publish(data_bytes=20_000, is_shrinking=True)
-    assert listener.actor.writes.check_quota(FakeCall(), 500)
-    listener.publish(data_bytes=20_000)
-    assert not listener.actor.writes.check_quota(FakeCall(), 500)
     listener.loop.close()
 
 
@@ -365,10 +343,10 @@ def test_unfinished_writes_count_towards_a_nearly_full_store(leader) -> None:
 def test_without_a_quota_or_a_cost_anything_fits(listener: Listener) -> None:
     """A delete costs nothing and frees space."""
     listener.publish(data_bytes=1 << 50)
-    assert listener.actor.writes.check_quota(FakeCall(), 1 << 20)
+    assert (listener.grow(1 << 20).status, len(listener.ids())) == (None, 1)
     limited = with_quota()
     limited.publish(data_bytes=1 << 50)
-    assert limited.actor.writes.check_quota(FakeCall(), 0)
+    assert (limited.grow(0).status, len(limited.ids())) == (None, 1)
     limited.loop.close()
 
 

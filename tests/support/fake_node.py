@@ -242,12 +242,12 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
     def check_deletions(self, call, request):
         return True
 
-    def check_quota(self, call: Call, cost: int) -> bool:
+    def propose_growing(self, call: Call, tag: bytes, body: bytes, cost: int) -> None:
         self.costs.append(cost)
-        if not self.is_roomy and cost:
+        if self.is_roomy or not cost:
+            self.propose(call, tag, body)
+        else:
             call.fail(status_of(NoSpace()))
-            return False
-        return True
 
     def make_lease_id(self) -> LeaseId:
         return LeaseId(77)

@@ -32,6 +32,7 @@ from actcd.cli.tools.commands import (
 )
 from actcd.cli.tools.offline import Kind, NotUsable, Place, lock_store
 from actcd.cli.tools.output import Progress, put_line
+from actcd.core.alarms.needed_space import needed_bytes
 from actcd.core.alarms.quota import Quota
 from actcd.core.printable import printable
 from actcd.core.seats.recovery import (
@@ -114,7 +115,7 @@ def _restore(given: Invocation) -> None:
             restored = _build(config, new, backup, given[_BUMP], predecessor_on(survey, backup.cluster).revision)
             survey, found = ask_cluster(config)
             put_line(status_text(found))
-            warnings = (*plan_restore(name, survey), *check_space(name, survey, restored.size.files_bytes))
+            warnings = (*plan_restore(name, survey), *check_space(name, survey, needed_bytes(*restored.size)))
             put_line(
                 f"\nThis replaces the data of all members by {printable(backup.description)}: {restored.key_count} "
                 f"keys and {restored.lease_count} leases, at revision {restored.snapshot_revision}."

@@ -27,14 +27,14 @@ def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
     lines = list(_summary(found))
     if found.leader and found.leader.is_full:
         lines.append("A NOSPACE alarm blocks writes. `actcd du` shows what fills the store.")
-    store_bytes = found.leader.store_bytes if found.leader else 0
+    needed_bytes = found.leader.needed_bytes if found.leader else 0
     for each in found.seats:
         report = each.answer
         if isinstance(report, Report) and report.state is not State.EMPTY and report.note not in report.waiting:
             lines.append(f"{report.name} is {report.state.value}: {report.note}.")
         if isinstance(report, Report) and report.is_disk_full:
             lines.append(f"{report.name} rejects writes, because its disk is full.")
-        if isinstance(report, Report) and not each.is_healthy and (size_bytes := missing_bytes(report, store_bytes)):
+        if isinstance(report, Report) and not each.is_healthy and (size_bytes := missing_bytes(report, needed_bytes)):
             lines.append(f"{report.name} needs {human_size(size_bytes)} more disk space for the leader's snapshot.")
         if isinstance(report, Report) and report.file_refusal:
             lines.append(f"{report.name} could not start again with its files: {report.file_refusal}.")

@@ -7,8 +7,9 @@ the Maintenance section of the etcd v3 API.
 from __future__ import annotations
 
 import sys
+from enum import Enum
 
-from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, PLENTY_BYTES
+from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
 from actcd.core.apply.cost import surely_fits_bytes
 
 DEFAULT_QUOTA_BYTES = 2 << 30
@@ -26,7 +27,7 @@ class Quota:
     raised.
 
     Compacted records count until they are removed, which takes different times at different members. So during a
-    removal, the first check passes, and an entry that would exceed the quota waits for the removal before the second.
+    removal, a request that exceeds the quota waits before its proposal, and the second check passes.
     """
 
     def __init__(self, configured_bytes: int) -> None:
@@ -56,32 +57,45 @@ class Quota:
 NO_QUOTA = Quota(-1)
 
 
+class Room(Enum):
+    """Whether there is space for a request that makes the store grow."""
+
+    ENOUGH = 0
+    AFTER_REMOVAL = 1
+    """It exceeds the quota, but a compaction is removing records."""
+    AFTER_MEASUREMENT = 2
+    """The disk may have space at its next measurement."""
+    OVER_QUOTA = 3
+    DISK_FULL = 4
+
+
 class GrowthBudget:
     """The bytes that one listener's requests may still add to the store, limited by the quota and by the disk."""
 
     def __init__(self, quota: Quota) -> None:
         self._quota = quota
         self._data_bytes = 0
-        self._is_shrinking = False
+        self.is_shrinking = False
         self._disk_bytes = BOUNDLESS_BYTES
+        self._is_disk_full = False
         self.fits_bytes = 0
         """Requests of up to this encoded size always fit. Negative if none does."""
         self._update()
 
     def set_data_bytes(self, data_bytes: int, is_shrinking: bool) -> None:
         """Set the size of the store's data, and whether a compaction is removing some of it."""
-        self._data_bytes, self._is_shrinking = data_bytes, is_shrinking
+        self._data_bytes, self.is_shrinking = data_bytes, is_shrinking
         self._update()
 
-    def set_disk_bytes(self, room_bytes: int) -> None:
-        """Set the free disk space, which is valid until the next measurement."""
-        self._disk_bytes = room_bytes
+    def set_disk_bytes(self, entries_bytes: int, *, is_full: bool) -> None:
+        """Set the size of entries that may be accepted until the next measurement. The last one may exceed it."""
+        self._disk_bytes, self._is_disk_full = entries_bytes, is_full
         self._update()
 
     def spend(self, size_bytes: int) -> None:
         """Subtract an accepted entry from the free disk space: there may be many until the next measurement."""
         self._disk_bytes -= size_bytes
-        if self._disk_bytes < PLENTY_BYTES:
+        if self._disk_bytes <= 0:
             self._update()
 
     def is_nearly_full(self, pending_bytes: int) -> bool:
@@ -89,13 +103,16 @@ class GrowthBudget:
         limit_bytes = self._quota.limit_bytes
         return limit_bytes is not None and self._data_bytes + pending_bytes >= NEARLY_FULL * limit_bytes
 
-    def within_quota(self, cost_bytes: int) -> bool:
-        """Return whether a request of this cost passes the first check of the quota."""
-        return self._is_shrinking or self._quota.has_room(data_bytes=self._data_bytes, cost_bytes=cost_bytes)
-
-    def within_disk(self, cost_bytes: int) -> bool:
-        """Return whether a request of this cost fits on the disk. A cost of 0 always does."""
-        return cost_bytes == 0 or cost_bytes < self._disk_bytes
+    def room_for(self, cost_bytes: int, pending_bytes: int) -> Room:
+        """Check a request of this cost, while the listener's writes of *pending_bytes* are not applied yet."""
+        if cost_bytes == 0:
+            return Room.ENOUGH
+        data_bytes = self._data_bytes + (pending_bytes if self.is_shrinking else 0)  # no second check will count them
+        if not self._quota.has_room(data_bytes=data_bytes, cost_bytes=cost_bytes):
+            return Room.AFTER_REMOVAL if self.is_shrinking else Room.OVER_QUOTA
+        if self._disk_bytes > 0:
+            return Room.ENOUGH
+        return Room.DISK_FULL if self._is_disk_full else Room.AFTER_MEASUREMENT
 
     def _update(self) -> None:
-        self.fits_bytes = surely_fits_bytes(min(self._quota.room_bytes(self._data_bytes), self._disk_bytes))
+        self.fits_bytes = surely_fits_bytes(self._quota.room_bytes(self._data_bytes) if self._disk_bytes > 0 else 0)

@@ -214,20 +214,9 @@ class Applier:
         """The size that the quota limits (core/mvcc/data_size.py)."""
         return self.store.data_bytes(len(self.leases))
 
-    def critical_cost(self, entry: Entry) -> int:
-        """Return the cost of a put or transaction that might raise the NOSPACE alarm; 0 for all other entries."""
-        kind = ENTRY_FIELDS.get(entry.data[:1])
-        if kind not in {"put", "txn"} or self.alarms.any or self.has_room(highest_cost(len(entry.data))):
-            return 0
-        try:
-            request = InternalRaftRequest.FromString(entry.data)
-        except DecodeError:  # only Go's decoder accepts it, or applying it fails
-            return 0
-        return put_cost(request.put) if kind == "put" else txn_cost(request.txn)
-
     def has_room(self, cost: int) -> bool:
-        """Return whether a request of this cost is within the quota."""
-        return self.quota.has_room(data_bytes=self.data_bytes, cost_bytes=cost)
+        """Return whether a request of this cost passes the second check of the quota (core/alarms/quota.py)."""
+        return self.quota.has_room(data_bytes=self.data_bytes, cost_bytes=cost) or self.store.compaction.running
 
     def take_effects(self) -> Effects:
         """Return the effects since the last call."""

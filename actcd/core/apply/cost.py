@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.alarms.needed_space import emptying_bytes
 from actcd.core.gil import allow_switch
 from actcd.proto.rpc_pb2 import DeleteRangeRequest
 
@@ -20,11 +21,6 @@ PUT_OVERHEAD_BYTES: Final = 256
 """Cost of a key in addition to the sizes of key and value."""
 
 LEASE_COST_BYTES: Final = 64
-
-DELETION_OVERHEAD_BYTES: Final = 50
-COPIES_OF_A_DELETED_KEY: Final = 3
-"""A deletion writes a tombstone and three rows. Their size is this multiple of the key's, plus the overhead."""
-
 
 _PUT_SIZE_BYTES_MIN: Final = 7
 """Encoded size of the smallest operation that puts a key."""
@@ -54,13 +50,13 @@ def txn_cost(request: TxnRequest) -> int:
 
 
 def deletion_cost(request: DeleteRangeRequest | TxnRequest, keys: SortedKeys) -> int:
-    """Return the bytes that the deletions of *request* add to the disk until a compaction. The quota ignores them."""
+    """Estimate the bytes that the deletions of *request* add to the disk, from the first key of each range."""
     if isinstance(request, DeleteRangeRequest):
         count = keys.count_range(request.key, request.range_end) if request.range_end else 0  # one key always fits
         if not count:
             return 0
         [first] = keys.first(request.key, 1)
-        return count * (COPIES_OF_A_DELETED_KEY * len(first) + DELETION_OVERHEAD_BYTES)
+        return emptying_bytes(count, count * len(first))
     return max(_branch_deletion_cost(request.success, keys), _branch_deletion_cost(request.failure, keys))
 
 

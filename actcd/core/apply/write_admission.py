@@ -23,6 +23,11 @@ MARGIN_S_MAX: Final = 0.5
 has no effect."""
 
 
+def patience_s(timeout_s: float) -> float:
+    """Return for how long a write with this timeout may be held."""
+    return timeout_s - min(timeout_s / 2, MARGIN_S_MAX)
+
+
 class Decision(Enum):
     PROPOSE = 0
     WAIT = 1
@@ -53,7 +58,7 @@ class WriteAdmission:
             return Decision.PROPOSE
         hold = self.overload.hold_of(timeout_s, now_s - since_s)
         if hold is not Hold.NONE:
-            if now_s - since_s > timeout_s - min(timeout_s / 2, MARGIN_S_MAX):
+            if now_s - since_s > patience_s(timeout_s):
                 return Decision.REJECT
             if hold is Hold.HOPELESS or self.overload.credit < 1.0:
                 return Decision.WAIT

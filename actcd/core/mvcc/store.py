@@ -15,6 +15,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Protocol
 
+from actcd.core.alarms.needed_space import emptying_bytes
 from actcd.core.mvcc.data_size import COUNTED_BUCKETS, LEASE_BYTES, size_of_item
 from actcd.core.mvcc.index.key_index import KeyIndex
 from actcd.core.mvcc.key_encoding import (
@@ -118,6 +119,11 @@ class Store:
     def data_bytes(self, leases_count: int) -> int:
         """Return the size of the data (core/mvcc/data_size.py), given the number of leases."""
         return self.staging.all_records_bytes + self._items_bytes + LEASE_BYTES * leases_count
+
+    def emptying_bytes(self) -> int:
+        """Return the disk space for the unwritten changes, and for deleting all keys that the key index has so far."""
+        index = self.key_index
+        return emptying_bytes(index.keys_count, index.keys_bytes) + emptying_bytes(*self.staging.unwritten_records)
 
     def transaction(self, leases: LeaseAttachments = _NO_LEASES) -> WriteTxn:
         """Return a transaction for one entry. Until its end(), the store must not be sealed."""

@@ -286,6 +286,12 @@ class WriteBuffer(LayeredReader):
             size_bytes += _size_bytes(layer)
         return size_bytes
 
+    @property
+    def unwritten_records(self) -> tuple[int, int]:
+        """The number of records that are not written or removed on the disk yet, and the size of the new ones."""
+        layers = self._layers
+        return sum([len(layer.records.rows) for layer in layers]), sum([layer.size_bytes for layer in layers])
+
     def put_record(self, at: bytes, kv: bytes) -> bytes:
         """Stage the record of a change, and return the live row that refers to it."""
         self.records[at] = kv

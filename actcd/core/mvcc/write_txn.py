@@ -172,6 +172,8 @@ class WriteTxn:
         staging.put_current(CURRENT + key, new_row)
         if keys is not None:
             keys.put(position, key, new_row)
+            if row is None:
+                staging.key_index.keys_bytes += len(key)
         if row is not None and staging.key_index.records.has(row):  # so that the next list need not read the value
             head = encode_kv(key, create_revision, self._encoded_main, version, b"", lease)
             staging.key_index.records.replace(row, new_row, tagged(head))

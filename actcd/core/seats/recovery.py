@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.core.alarms.needed_space import MARGIN_BYTES
 from actcd.core.membership.strict_reconfig import quorum
 from actcd.core.seats.report import NoReport, State
 from actcd.core.seats.space import joining_bytes, missing_bytes
@@ -81,13 +82,13 @@ def plan_restore(name: str, survey: Survey) -> tuple[str, ...]:
     return (*warnings, *_warn_of_silent(name, survey.answers, survey))
 
 
-def check_space(name: str, survey: Survey, store_bytes: int) -> tuple[str, ...]:
+def check_space(name: str, survey: Survey, needed_bytes: int) -> tuple[str, ...]:
     """Raise Refused if a seat cannot take the restored store, which the seat *name* has already. Return warnings."""
     listed = [report for report in survey.heard if report.name in dict(survey.listed)]
     short = [
         f"{it.name} needs {human_size(size_bytes)} more"
         for it in listed
-        if (size_bytes := missing_bytes(it, 0 if it.name == name else store_bytes))
+        if (size_bytes := missing_bytes(it, MARGIN_BYTES if it.name == name else needed_bytes))
     ]
     if short:
         raise Refused(
@@ -95,7 +96,7 @@ def check_space(name: str, survey: Survey, store_bytes: int) -> tuple[str, ...]:
             "without it. Nothing was changed"
         )
     if unknown := ", ".join(it.name for it in listed if not it.free_bytes and it.name != name):
-        return (f"The free disk space of {unknown} is unknown. Each needs {human_size(joining_bytes(store_bytes))}.",)
+        return (f"The free disk space of {unknown} is unknown. Each needs {human_size(joining_bytes(needed_bytes))}.",)
     return ()
 
 

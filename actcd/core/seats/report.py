@@ -106,8 +106,8 @@ class Report(NamedTuple):
     """The free space on its disk if its data were moved aside; 0 if that is unknown, as up to 0.2.0."""
     files_bytes: int = 0
     """The size of its store's files; 0 if that is unknown, as up to 0.8.0."""
-    store_bytes: int = 0
-    """The part of these files that is in use, which a copy of the store would take."""
+    needed_bytes: int = 0
+    """The free space that a copy of its store would need; 0 if that is unknown."""
     file_refusal: str = ""
     """Why it could not start again with its configuration file, or the files that this names."""
     keeps_history: bool = False
@@ -213,7 +213,7 @@ def _decode(fields: dict[str, Any]) -> Report:
         source=_of(str, fields.get("source", "")),
         free_bytes=_number(fields.get("free_bytes", 0)),
         files_bytes=_number(fields.get("files_bytes", 0)),
-        store_bytes=_number(fields.get("store_bytes", 0)),
+        needed_bytes=_number(fields.get("needed_bytes", 0)),
         archives=tuple(
             ArchiveState(
                 _of(str, it["url"]),

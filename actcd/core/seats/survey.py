@@ -166,7 +166,7 @@ class Survey(NamedTuple):
             return f"{seat.name} is {answer.state.value}"
         if (leader := self.leader()) is not None and leader.cluster_id != answer.cluster_id:
             return f"{seat.name} has the data of another cluster"
-        if leader is not None and missing_bytes(answer, leader.store_bytes):
+        if leader is not None and missing_bytes(answer, leader.needed_bytes):
             return f"{seat.name} is behind, and short of disk space"
         return f"{seat.name} is " + ("behind" if answer.log.leader else "without a leader")
 

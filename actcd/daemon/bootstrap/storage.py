@@ -16,6 +16,7 @@ from google.protobuf.message import DecodeError
 from actcd.actors.snapshot_progress import SnapshotProgress
 from actcd.config.feature_gates import is_on
 from actcd.core.alarms.disk_space import DiskSpaceMonitor
+from actcd.core.alarms.needed_space import EMPTYING_FACTOR_MAX, MARGIN_BYTES
 from actcd.core.alarms.quota import Quota
 from actcd.core.apply.applier import Applier
 from actcd.core.apply.conf_state import encode_conf_state
@@ -34,6 +35,8 @@ from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.raft.log import RaftLog
 from actcd.core.raft.messages import NO_NODE, ConfChangeType, ConfState, HardState, Snapshot
 from actcd.core.raft.node import RaftConfig, RaftNode
+from actcd.core.sizes import human_size
+from actcd.core.steps import ROWS_PER_STEP
 from actcd.core.types import Index, MemberId, Term
 from actcd.core.version import RELEASES
 from actcd.daemon.bootstrap.continuity import advising_rescue, check_continuity, rescue_advice
@@ -215,9 +218,7 @@ def _stand_up(
         if revived_count:
             logger.warning("removed deleted rows that had reappeared in LevelDB", count=revived_count)
     if needs_rebuild(backend):
-        logger.warning("rebuilding the derived data of the store from its records")
-        rebuild_in_place(backend)
-        store = Store.open(backend)
+        store = _rebuilt(store, directory.db, logger)
     metadata = recovered.metadata
     ticks = config.member.election_timeout_ms // config.member.heartbeat_interval_ms
     applier = Applier(
@@ -232,6 +233,9 @@ def _stand_up(
     if recovered.lost:
         store = _apply_lost(recovered.lost, applier, logger)
     applier.check_join(recovered.v2_tree if store.applied_index == recovered.snapshot[0] else b"")
+    if env.fs.free_bytes(directory.member) < EMPTYING_FACTOR_MAX * applier.data_bytes:
+        while not store.build_key_index_step(ROWS_PER_STEP):  # the keys decide whether this disk has room for a put
+            pass
     _check_cluster(applier.cluster, RELEASES[config.own.emulated_version])
     if config.seats.members:
         _check_name(applier.cluster, metadata, config, directory)
@@ -452,6 +456,18 @@ def _taken_over(
             f"the snapshot {received}, which this member needs, cannot be read: {error}. Restore the data directory, "
             "or remove the member from the cluster and add it again"
         ) from error
+    return Store.open(store.backend)
+
+
+def _rebuilt(store: Store, folder: Path, logger: structlog.stdlib.BoundLogger) -> Store:
+    """Return the store with new derived rows."""
+    logger.warning("rebuilding the derived data of the store from its records")
+    if not finds_space(partial(rebuild_in_place, store.backend)):
+        size_bytes = EMPTYING_FACTOR_MAX * store.data_bytes(0) + MARGIN_BYTES
+        raise BootstrapError(
+            f"the disk has no space to rebuild the indexes of the store in {folder}. Free up to "
+            f"{human_size(size_bytes)}, and start the member again"
+        )
     return Store.open(store.backend)
 
 

@@ -343,6 +343,7 @@ def spawn_maintenance(
         apply=storage.apply,
         raft=cluster.raft,
         worker=storage.exporter,
+        clock=env.clock,
         logger=env.log_of("space"),
     )
     space.tell(ObserveDiskSpace(publisher, writes=False))

@@ -52,7 +52,7 @@ def test_a_restore_checks_and_asks_first_and_raises_the_revision_each_time(seats
     status = json.loads(seats["b"].command("status", "-w", "json").stdout)
     assert all(seat["filesBytes"] > 0 for seat in status["seats"])
     survey, _ = ask_cluster(load_file(str(small), THIS_MACHINE).config)
-    assert all(0 < report.store_bytes <= report.files_bytes for report in survey.heard)
+    assert all(0 < report.files_bytes < report.needed_bytes for report in survey.heard)
     assert seats.complete() == before
     for name in "bc":
         revision = put(seats, "later")

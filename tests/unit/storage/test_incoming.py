@@ -12,6 +12,7 @@ import structlog
 from structlog.testing import capture_logs
 
 from actcd.actors.snapshot_progress import EVERY_S, SnapshotProgress
+from actcd.core.alarms.needed_space import RECEIVING_MARGIN_BYTES
 from actcd.core.membership.member import Member
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket
@@ -21,7 +22,6 @@ from actcd.storage.bbolt.export import export
 from actcd.storage.bbolt.load import import_into
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.received_snapshot import (
-    FREE_BYTES_MIN,
     LOOK_EVERY_BYTES,
     CorruptSnapshotError,
     SnapshotFile,
@@ -113,7 +113,7 @@ def test_a_damaged_file_is_not_kept(tmp_path: Path) -> None:
 
 def test_a_snapshot_without_space_for_the_store_is_rejected() -> None:
     """The file alone would fit, but loading it would fill the disk of a running member."""
-    fs, folder = MemoryFileSystem(FREE_BYTES_MIN + 2 * LOOK_EVERY_BYTES), Path("snap")
+    fs, folder = MemoryFileSystem(RECEIVING_MARGIN_BYTES + 2 * LOOK_EVERY_BYTES), Path("snap")
     fs.make_folder(folder)
     file = SnapshotFile(folder, 9, 1, fs)
     file.write(bytes(LOOK_EVERY_BYTES))
@@ -121,7 +121,7 @@ def test_a_snapshot_without_space_for_the_store_is_rejected() -> None:
         file.write(bytes(LOOK_EVERY_BYTES))
     file.discard()
     assert fs.list(folder) == []
-    fs.capacity_bytes = FREE_BYTES_MIN - 1
+    fs.capacity_bytes = RECEIVING_MARGIN_BYTES - 1
     with pytest.raises(OSError, match="No space left"):
         SnapshotFile(folder, 9, 2, fs)
     assert fs.list(folder) == []

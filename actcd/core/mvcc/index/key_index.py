@@ -31,7 +31,7 @@ class Reads:
 class KeyIndex:
     """The live keys up to *frontier*. The index is complete when *frontier* is None."""
 
-    __slots__ = ("_keys", "churn", "frontier", "past_keys", "predecessors", "reads", "records")
+    __slots__ = ("_keys", "churn", "frontier", "keys_bytes", "past_keys", "predecessors", "reads", "records")
 
     def __init__(self, revision: int = 0) -> None:
         """*revision* is that of the store at the start."""
@@ -42,6 +42,12 @@ class KeyIndex:
         self.reads = Reads()
         self.records = KeyRecords()
         self.frontier: bytes | None = b""
+        self.keys_bytes = 0
+        """The total length of the indexed keys."""
+
+    @property
+    def keys_count(self) -> int:
+        return len(self._keys)
 
     @property
     def live_keys(self) -> SortedKeys | None:
@@ -66,6 +72,7 @@ class KeyIndex:
     def extend(self, keys: Sequence[bytes], rows: Sequence[bytes], *, last: bool) -> None:
         """Add the next live keys and their *rows* in ascending order from the frontier. *last*: there are no more."""
         self._keys.extend(keys, rows)
+        self.keys_bytes += _total_length(keys)
         if last:
             self.frontier = None
         elif keys:
@@ -77,9 +84,18 @@ class KeyIndex:
 
     def deleted(self, keys: list[bytes]) -> None:
         """Remove sorted *keys* that were deleted."""
-        self._keys.remove_all(keys if self.frontier is None else keys[: bisect_left(keys, self.frontier)])
+        indexed = keys if self.frontier is None else keys[: bisect_left(keys, self.frontier)]
+        self._keys.remove_all(indexed)
+        self.keys_bytes -= _total_length(indexed)
 
     def forget(self, revision: int) -> None:
         """Drop what is known about the changes up to the compacted *revision*."""
         self.churn.forget(revision)
         self.predecessors.forget(revision)
+
+
+def _total_length(keys: Sequence[bytes]) -> int:
+    length = 0
+    for key in keys:
+        length += len(key)
+    return length

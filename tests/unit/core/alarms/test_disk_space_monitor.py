@@ -8,12 +8,15 @@ from hypothesis import strategies as st
 
 from actcd.core.alarms.disk_space import (
     BOUNDLESS_BYTES,
+    DELETION_BYTES_MAX,
+    GROWN_PER_BYTE,
     PLENTY_BYTES,
+    SHORTAGE_S_MAX,
     WRITTEN_PER_BYTE,
     DiskSpaceLimits,
     DiskSpaceMonitor,
 )
-from actcd.core.apply.cost import COPIES_OF_A_DELETED_KEY, DELETION_OVERHEAD_BYTES
+from actcd.core.alarms.needed_space import emptying_bytes
 from actcd.core.mvcc.key_encoding import record_key
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.storage.records.frame import encode_frame
@@ -33,9 +36,13 @@ def update(
     unapplied_bytes: int = 0,
     *,
     alone: bool = True,
+    now_s: float = 0.0,
+    emptying_bytes: int = 0,
 ) -> DiskSpaceLimits:
     return guard.update(
+        now_s=now_s,
         store_bytes=RESERVE_BYTES,
+        emptying_bytes=emptying_bytes,
         free_bytes=free_bytes,
         held_bytes=held_bytes,
         unapplied_bytes=unapplied_bytes,
@@ -49,16 +56,50 @@ def test_with_plenty_of_space_there_are_no_limits() -> None:
     assert space[:3] == (BOUNDLESS_BYTES, BOUNDLESS_BYTES, RESERVE_BYTES)
 
 
-def test_deletions_are_limited_with_any_free_space() -> None:
-    """A request of a few bytes can write gigabytes of tombstones."""
-    space = update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), 6 * PLENTY_BYTES)
-    assert space.deletion_bytes == 2 * PLENTY_BYTES
+@pytest.mark.parametrize("lacking_bytes", [0, 1])
+def test_deletions_are_limited_only_if_not_all_keys_fit(lacking_bytes) -> None:
+    """A request of a few bytes can write gigabytes of tombstones, but its cost is only an estimate."""
+    room_bytes = 6 * PLENTY_BYTES + RESERVE_BYTES - QUARTER_BYTES * 5 // 4
+    guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
+    space = update(guard, 6 * PLENTY_BYTES, emptying_bytes=room_bytes + lacking_bytes)
+    assert space.deletion_bytes == (room_bytes if lacking_bytes else DELETION_BYTES_MAX)
+
+
+@pytest.mark.parametrize("excess_bytes", [0, 1])
+def test_growth_leaves_the_space_for_deleting_all_keys(excess_bytes):
+    """That space is no reason to reject other entries, or to release the reserve."""
+    guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
+    space = update(guard, RESERVE_BYTES + 500 * MIB + QUARTER_BYTES + excess_bytes, 0, emptying_bytes=500 * MIB)
+    assert (space.growth_bytes > 0, space.excess_bytes) == (excess_bytes > 0, excess_bytes)
+    assert (space.entries_bytes > 0, space.deletion_bytes, space.reserve_bytes) == (
+        True,
+        DELETION_BYTES_MAX,
+        RESERVE_BYTES,
+    )
+
+
+def test_growth_waits_before_it_is_rejected():
+    """A shortage that ends in time needs no additional space, and the next one has its own time."""
+    guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
+
+    def state(now_s, more_bytes=0):
+        space = update(guard, QUARTER_BYTES + more_bytes, now_s=now_s)
+        return "grows" if space.growth_bytes else "waits" if space.is_waiting else "rejects"
+
+    almost_s = SHORTAGE_S_MAX - 0.25
+    assert [state(0), state(almost_s), state(almost_s, 1)] == ["waits", "waits", "grows"]
+    assert [state(10), state(10 + almost_s), state(10 + SHORTAGE_S_MAX)] == ["waits", "waits", "rejects"]
+    assert state(20, 1) == "rejects"
+
+
+def test_growth_does_not_wait_on_a_disk_that_accepts_no_entries():
+    assert not update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), 0, 0).is_waiting
 
 
 @pytest.mark.parametrize("key_bytes", [1, 200, 1 << 20])
 def test_the_largest_deletion_fits_into_a_record_file(key_bytes):
     space = update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), 1 << 50)
-    count = space.deletion_bytes // (COPIES_OF_A_DELETED_KEY * key_bytes + DELETION_OVERHEAD_BYTES)
+    count = space.deletion_bytes // emptying_bytes(1, key_bytes)
     frame = encode_frame(record_key(1, 0) + b"t", KeyValue(key=bytes(key_bytes)).SerializeToString())
     assert 1 << 31 <= SEGMENT_SIZE_BYTES + count * len(frame) < 1 << 32
 
@@ -91,7 +132,9 @@ def test_the_reserve_leaves_space_for_files_that_are_rewritten() -> None:
         return (
             DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
             .update(
+                now_s=0.0,
                 store_bytes=RESERVE_BYTES,
+                emptying_bytes=0,
                 free_bytes=free_bytes,
                 held_bytes=RESERVE_BYTES,
                 unapplied_bytes=0,
@@ -108,6 +151,7 @@ def test_the_reserve_leaves_space_for_files_that_are_rewritten() -> None:
 def test_growth_resumes_with_more_space_than_it_stopped_with() -> None:
     """Space from the released reserve must not be used for growth."""
     guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
+    update(guard, QUARTER_BYTES, now_s=-SHORTAGE_S_MAX)
     update(guard, QUARTER_BYTES)
     assert update(guard, RESERVE_BYTES + QUARTER_BYTES, 0).growth_bytes == 0
     assert update(guard, RESERVE_BYTES + 2 * QUARTER_BYTES, 0).growth_bytes == 0
@@ -130,10 +174,10 @@ def test_pending_writes_count_as_used_space() -> None:
     room_bytes = 100 * MIB
     assert (
         update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), room_bytes).growth_bytes
-        == room_bytes // WRITTEN_PER_BYTE
+        == room_bytes // GROWN_PER_BYTE
     )
     half = update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), room_bytes, unapplied_bytes=20 * MIB)
-    assert half.growth_bytes == (room_bytes - 20 * MIB * WRITTEN_PER_BYTE) // WRITTEN_PER_BYTE
+    assert half.growth_bytes == (room_bytes - 20 * MIB * WRITTEN_PER_BYTE) // GROWN_PER_BYTE
     assert (
         update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), room_bytes, unapplied_bytes=30 * MIB).growth_bytes
         == 0
@@ -144,7 +188,9 @@ def test_pending_writes_count_as_used_space() -> None:
 def test_a_log_on_a_small_disk_of_its_own_stops_growth_too(free_bytes: int, grows: bool) -> None:
     """The reserve is on the other disk, so only writes between two checks count."""
     space = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES).update(
+        now_s=0.0,
         store_bytes=RESERVE_BYTES,
+        emptying_bytes=0,
         free_bytes=PLENTY_BYTES,
         held_bytes=RESERVE_BYTES,
         unapplied_bytes=0,
@@ -161,13 +207,25 @@ def test_a_log_on_a_small_disk_of_its_own_stops_growth_too(free_bytes: int, grow
 def test_the_reserve_grows_with_the_store(store_bytes: int, reserve_bytes: int) -> None:
     """A new member needs little. On a small disk, a large reserve would leave no space for writes."""
     space = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES).update(
+        now_s=0.0,
         store_bytes=store_bytes,
+        emptying_bytes=0,
         free_bytes=100 * MIB,
         held_bytes=0,
         unapplied_bytes=0,
         alone=True,
     )
     assert (space.growth_bytes > 0, space.reserve_bytes) == (True, reserve_bytes)
+
+
+def test_the_reserve_stays_the_same_while_deletions_make_the_files_grow():
+    """Otherwise it would take the space that was kept for them."""
+    sizes = {"now_s": 0.0, "free_bytes": DISK_BYTES, "held_bytes": 0, "unapplied_bytes": 0, "alone": True}
+    for deleted_bytes in (0, 30 * MIB):
+        space = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES).update(
+            store_bytes=20 * MIB + deleted_bytes, emptying_bytes=30 * MIB - deleted_bytes, **sizes
+        )
+        assert space.reserve_bytes == 50 * MIB
 
 
 @given(
@@ -182,7 +240,9 @@ def test_accepted_writes_leave_the_reserve(
 ) -> None:
     """However much of the accepted data is written at once, space remains for deletes and for a start."""
     space = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES).update(
+        now_s=0.0,
         store_bytes=store_bytes,
+        emptying_bytes=0,
         free_bytes=free_bytes,
         held_bytes=held_bytes,
         unapplied_bytes=unapplied_bytes,

@@ -2,8 +2,7 @@
 
 import pytest
 
-from actcd.core.alarms.disk_space import PLENTY_BYTES
-from actcd.core.alarms.quota import NO_QUOTA, GrowthBudget, Quota
+from actcd.core.alarms.quota import NO_QUOTA, GrowthBudget, Quota, Room
 from actcd.core.alarms.quota_warning import QuotaWarning
 from actcd.core.apply.cost import surely_fits_bytes
 
@@ -15,34 +14,34 @@ def test_the_used_part_is_zero_without_a_quota(quota, part):
 
 def test_a_new_budget_has_the_whole_quota():
     budget = GrowthBudget(Quota(100_000))
-    assert [budget.within_quota(cost) for cost in (99_999, 100_000)] == [True, False]
+    assert [budget.room_for(cost, 0) for cost in (99_999, 100_000)] == [Room.ENOUGH, Room.OVER_QUOTA]
     assert budget.fits_bytes == surely_fits_bytes(100_000)
 
 
 @pytest.mark.parametrize(
-    ("quota", "disk_bytes", "spent", "room_bytes"),
-    [
-        pytest.param(Quota(100_000), 80_000, [], 70_000, id="the quota"),
-        pytest.param(Quota(100_000), 60_000, [], 60_000, id="the disk"),
-        pytest.param(Quota(100_000), 80_000, [10_000, 20_000], 50_000, id="the disk after two entries"),
-        pytest.param(NO_QUOTA, PLENTY_BYTES, [1000], PLENTY_BYTES - 1000, id="the disk, without a quota"),
-    ],
+    ("is_shrinking", "room_bytes", "beyond"), [(False, 70_000, Room.OVER_QUOTA), (True, 65_000, Room.AFTER_REMOVAL)]
 )
-@pytest.mark.parametrize("step", [1, -1], ids=["data first", "disk first"])
-def test_a_request_needs_less_than_the_smaller_room(quota, disk_bytes, spent, room_bytes, step):
-    budget = GrowthBudget(quota)
-    for update in (lambda: budget.set_data_bytes(30_000, False), lambda: budget.set_disk_bytes(disk_bytes))[::step]:
-        update()
-    for size_bytes in spent:
-        budget.spend(size_bytes)
-    fits = [budget.within_quota(cost) and budget.within_disk(cost) for cost in (room_bytes - 1, room_bytes)]
-    assert (fits, budget.fits_bytes) == ([True, False], surely_fits_bytes(room_bytes))
+def test_unapplied_writes_count_only_during_a_removal(is_shrinking, room_bytes, beyond):
+    """At other times, the second check counts them."""
+    budget = GrowthBudget(Quota(100_000))
+    budget.set_data_bytes(30_000, is_shrinking)
+    assert [budget.room_for(cost, 5000) for cost in (room_bytes - 1, room_bytes)] == [Room.ENOUGH, beyond]
+    assert budget.fits_bytes == surely_fits_bytes(70_000)
+
+
+def test_a_request_of_any_size_fits_until_the_budget_of_the_disk_is_spent():
+    budget = GrowthBudget(NO_QUOTA)
+    budget.set_disk_bytes(1000, is_full=False)
+    budget.spend(999)
+    assert (budget.room_for(5000, 0), budget.fits_bytes > 5000) == (Room.ENOUGH, True)
+    budget.spend(1)
+    assert (budget.room_for(1, 0), budget.fits_bytes < 0) == (Room.AFTER_MEASUREMENT, True)
 
 
 def test_only_a_request_without_cost_fits_on_a_full_disk():
     budget = GrowthBudget(NO_QUOTA)
-    budget.set_disk_bytes(0)
-    assert [budget.within_disk(cost) for cost in (0, 1)] == [True, False]
+    budget.set_disk_bytes(0, is_full=True)
+    assert [budget.room_for(cost, 0) for cost in (0, 1)] == [Room.ENOUGH, Room.DISK_FULL]
 
 
 @pytest.mark.parametrize(

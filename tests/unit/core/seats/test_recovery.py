@@ -168,9 +168,9 @@ def test_a_restored_cluster_with_a_leader_waits_for_its_members():
 
 
 @pytest.mark.parametrize(
-    ("store_bytes", "needed_bytes"), [(0, 40 * MB), (44 * MB, 128 * MB), (44 * MB + 1, 192 * MB + 2)]
+    ("store_bytes", "needed_bytes"), [(40 * MB, 40 * MB), (128 * MB, 128 * MB), (128 * MB + 1, 192 * MB + 1)]
 )
-def test_a_seat_needs_space_for_two_stores_a_margin_and_a_segment_that_it_would_preallocate(store_bytes, needed_bytes):
+def test_a_seat_needs_space_for_the_store_and_a_segment_that_it_would_preallocate(store_bytes, needed_bytes):
     reports = [RUNNING.answers["a"]._replace(free_bytes=needed_bytes + more) for more in (-1, 0, 1)]
     assert joining_bytes(store_bytes) == needed_bytes
     assert [missing_bytes(report, store_bytes) for report in reports] == [1, 0, 0]
@@ -186,7 +186,7 @@ def test_a_seat_needs_space_for_two_stores_a_margin_and_a_segment_that_it_would_
     },
 )
 def test_a_restore_needs_space_on_each_listed_seat(scene, outcome):
-    assert outcome in refusal(check_space, "a", scene.survey, 10 * MB)
+    assert outcome in refusal(check_space, "a", scene.survey, 60 * MB)
 
 
 def test_unknown_space_is_no_warning_at_the_seat_that_has_the_store():

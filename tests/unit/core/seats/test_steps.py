@@ -378,10 +378,10 @@ def test_a_seat_of_a_replaced_cluster_does_not_start_its_member():
 
 def test_a_seat_with_too_little_space_is_named_before_and_after_a_restore():
     scene = Scene()
-    scene.change("ab", free_bytes=50_000_000, store_bytes=8_000_000)
-    assert "of c is unknown" in check_space("a", scene.survey, 5_000_000)[0]
+    scene.change("ab", free_bytes=50_000_000, needed_bytes=56_000_000)
+    assert "of c is unknown" in check_space("a", scene.survey, 50_000_000)[0]
     with pytest.raises(Refused, match=r"space: b needs 6.0 MB more\."):
-        check_space("a", scene.survey, 8_000_000)
+        check_space("a", scene.survey, 56_000_000)
     assert not status(scene.survey, None).waiting
     scene.change("b", log=LogPosition(2, ord("a")))
     assert "short of disk space" in status(scene.survey, None).waiting
