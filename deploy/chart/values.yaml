@@ -58,8 +58,9 @@ archive:
 
 # Kubernetes does not let an upgrade change these two.
 storage:
-  # For a nearly full quota, or long keys with small values, choose more: see docs/sizing.md.
-  size: 8Gi
+  # By default 10Gi, which holds a full quota of ordinary keys, or the size that the release has.
+  # For a larger quota, or long keys with small values, choose more: see docs/sizing.md.
+  size: ""
   className: ""
 
 service:

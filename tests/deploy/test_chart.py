@@ -404,6 +404,19 @@ def test_only_a_release_that_runs_without_tls_may_leave_it_undecided(release):
     assert is_refused(), "forgotten values must not turn TLS off"
 
 
+def test_an_upgrade_keeps_the_size_of_the_volumes(release):
+    def size_after(*flags):
+        release.helm("upgrade", "--install", "--reset-values", "actcd", CHART, f"--set={REQUIRED}", *flags)
+        [claim] = json.loads(release.kubectl("get", "statefulset/actcd", "-o=json").stdout)["spec"][
+            "volumeClaimTemplates"
+        ]
+        return claim["spec"]["resources"]["requests"]["storage"]
+
+    assert [size_after("--set=storage.size=8Gi"), size_after()] == ["8Gi", "8Gi"]
+    [rendered_set] = of_kind("StatefulSet", rendered("replicas=3"))
+    assert rendered_set["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"]["storage"] == "10Gi"
+
+
 def test_a_rendered_chart_leaves_its_certificates_alone():
     first = rendered(EVERYTHING)
     assert (of_kind("Secret", first), len(of_kind("Certificate", first))) == ([], 3)

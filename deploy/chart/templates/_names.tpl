@@ -24,6 +24,12 @@ labels:
   {{- include "actcd.labels" $ | nindent 2 }}
 {{- end }}
 
+{{/* The size of the release's volumes, which no upgrade may change, or else the default. */}}
+{{- define "actcd.volumeSize" -}}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "actcd.name" .) -}}
+{{- dig "spec" "volumeClaimTemplates" (list dict) $running | first | dig "spec" "resources" "requests" "storage" "10Gi" -}}
+{{- end }}
+
 {{- define "actcd.scheme" -}}
 {{ if .Values.tls.enabled }}https{{ else }}http{{ end }}
 {{- end }}

@@ -44,4 +44,4 @@ spec:
       {{- end }}
       resources:
         requests:
-          storage: {{ .Values.storage.size }}
+          storage: {{ .Values.storage.size | default (include "actcd.volumeSize" .) }}
