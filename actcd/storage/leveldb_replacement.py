@@ -13,7 +13,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from actcd.files.datasync import sync_path
+from actcd.files.errors import naming
 from actcd.files.filesystem import files_in
+from actcd.files.streams import read_file
 from actcd.storage.hard_links import FOLDER_NAME
 from actcd.storage.leveldb_files import logs_in, manifest_of, named_tables
 
@@ -47,8 +49,9 @@ def begin_replacement(directory: Path, folder: Path) -> None:
     names = [path.stem.removeprefix("MANIFEST-") for path in files_in(directory, "*")]
     number = max(int(name) for name in names if name.isdecimal()) + 1
     manifest = folder / f"MANIFEST-{number:06d}"
-    manifest.write_bytes(manifest_of(range(number + 1, number + 1), 0))
-    (folder / "CURRENT").write_text(f"{manifest.name}\n")
+    with naming(folder):
+        manifest.write_bytes(manifest_of(range(number + 1, number + 1), 0))
+        (folder / "CURRENT").write_text(f"{manifest.name}\n")
 
 
 def finish_replacement(directory: Path, folder: Path) -> None:
@@ -57,7 +60,7 @@ def finish_replacement(directory: Path, folder: Path) -> None:
         table.rename(directory / table.name)
     (directory / logs_in(folder)[-1].name).touch()
     sync_path(directory)
-    manifest = (folder / "CURRENT").read_text().strip()
+    manifest = read_file(folder / "CURRENT").decode().strip()
     (folder / manifest).rename(directory / manifest)
     sync_path(directory)
 

@@ -182,8 +182,12 @@ class Disk:
         if folder is None:
             return False
         node = Node(is_folder=True) if call == "mkdir" else self._find(source) if len(paths) == 2 else None
-        assert call != "rename" or source.parent == target.parent
-        folder.name({source.name: None, target.name: node} if call == "rename" else {target.name: node})
+        if call == "rename" and source.parent == target.parent:
+            folder.name({source.name: None, target.name: node})
+            return True
+        folder.name({target.name: node})
+        if call == "rename":  # each of the two folders may lose its change
+            self._find(source.parent).name({source.name: None})
         return True
 
     def _find(self, path):

@@ -343,14 +343,19 @@ def test_a_server_survives_when_other_files_fill_its_disk(tmp_path: Path, last_s
 
 
 def test_a_deletion_without_space_for_its_tombstones_is_rejected(tmp_path: Path) -> None:
-    """The store could not write it, also after a restart. The same keys can be deleted in parts."""
+    """Other files have also taken much of the reserve. The same keys can be deleted in parts."""
     with small_disk(tmp_path / "disk") as disk:
         settings = {"data-dir": str(disk / "data")}
         with running(Server(actcd(), tmp_path / "server", settings)) as server, connect(server.endpoint) as client:
             for _ in range(100):
                 puts = [{"request_put": {"key": os.urandom(500)}} for _ in range(100)]
                 client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
+            reserve = server.data_dir / "member" / "reserve"
+            wait_for(lambda: reserve.stat().st_size > 25_000_000, 30.0, "the reserve covers the deletion")
+            os.kill(server.pid, signal.SIGSTOP)
+            os.truncate(reserve, 20_000_000)
             fill(disk)
+            os.kill(server.pid, signal.SIGCONT)
             wait_for(lambda: page(server, "/health")[0] == 503, 10.0, "it says that it has no room")
             everything = rpc_pb2.DeleteRangeRequest(key=b"\0", range_end=b"\0")
             txn = rpc_pb2.TxnRequest(failure=[{"request_txn": {"success": [{"request_delete_range": everything}]}}])

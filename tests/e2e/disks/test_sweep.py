@@ -20,6 +20,8 @@ SAMPLE = {
         "evicted sync /a/member/db/records/#-#.records 1",
         "EIO write /a/member/db/#.log 1",
     ],
+    "pieces": ["torn write /a/member/db/#.log 25", "ENOSPC write /a/member/db/#.ldb 1"],
+    "rebuild": ["kill rename /a/member/db/MANIFEST-# 1", "EIO read /a/member/db/.actcd-work.part/CURRENT 4"],
     "restore-to-volumes": ["kill mkdir /a/member/snap 1", "kill rename /a/member/db 1", "garbled read /s.db 4"],
     "cluster-recover": ["kill rename /a/recovered 1"],
     "archive-run": ["kill rename /saved/#/base/#-#-#T#Z.seg 1"],
