@@ -31,10 +31,13 @@ def findings(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo)
     elsewhere = seat_fault(config) if not has_name and config.member.name == machine.host_name() else ""
     for fault in start_faults(loaded):
         yield "warning" if fault == elsewhere else "error", fault
+    port_holders: set[str] = set()
     try:
-        notes += tuple(notes_of(find_extensions(config.own.extensions)))
+        notes += tuple(notes_of(find_extensions(config.own.extensions, port_holders=port_holders)))
     except ExtensionLoadError as refused:
         yield "error", str(refused)
+    for name in sorted(port_holders):
+        yield "note", f"the module {name} could not be checked: it opens a port that is in use, perhaps by the member"
     for note in notes:
         if note.level != "info":
             yield "warning" if note.fails_strict else "note", str(note)

@@ -39,6 +39,9 @@ if TYPE_CHECKING:
 
     from actcd.cli.commands.arguments import Command
 
+EXIT_WAIT_S = 1.0
+"""Time for check-config's orderly exit, which waits for any thread that an extension has started at its import."""
+
 
 def main() -> NoReturn:
     """Run the command line, and exit."""
@@ -113,8 +116,14 @@ def _in_image(run: Callable[[], int], command: RunServer | RunOldProxy) -> Calla
 
 
 def _check(command: CheckConfig) -> int:
+    from threading import Timer  # only needed by this command
+
     report = check_config(command)
-    return end_output(report.exit_code, *report.lines)
+    exit_code = end_output(report.exit_code, *report.lines)
+    deadline = Timer(EXIT_WAIT_S, os._exit, (exit_code,))
+    deadline.daemon = True
+    deadline.start()
+    return exit_code
 
 
 def _refuse(refused: Refused) -> int:

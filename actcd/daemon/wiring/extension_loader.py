@@ -5,6 +5,7 @@ A class can be in any installed package, or beside the configuration file.
 
 from __future__ import annotations
 
+import errno
 import importlib
 import importlib.util
 import inspect
@@ -59,12 +60,19 @@ EARLIER_NAMES: Final = {"extensions.audit": "actcd.extensions.audit", "extension
 
 
 def find_extensions(
-    entries: Sequence[ExtensionEntry], running: Sequence[Extension] = (), classes: Sequence[type | None] = ()
+    entries: Sequence[ExtensionEntry],
+    running: Sequence[Extension] = (),
+    classes: Sequence[type | None] = (),
+    *,
+    port_holders: set[str] | None = None,
 ) -> list[Extension]:
     """Return the extensions of *entries*, in their order.  Raises ExtensionLoadError with all errors.
 
     Extensions in *running* whose entries are unchanged keep their names. If their files are unchanged, too, they are
     returned as they are. *classes* has the class of each entry for which a program has passed one, in place of a name.
+
+    With *port_holders*, a top module whose import needs a port that is in use is added to that set instead of being an
+    error. Its entries are left out.
     """
     kept: dict[int, Extension] = {}
     for each in running:
@@ -74,6 +82,9 @@ def find_extensions(
     faults: list[str] = []
     taken: dict[str, str] = {}
     for number, entry in enumerate(entries, 1):
+        package = entry.actor.partition(":")[0].partition(".")[0]
+        if port_holders and package in port_holders:
+            continue  # a second import would repeat the side effects of the first
         try:
             extension = kept.get(number)
             if extension is None:
@@ -83,7 +94,11 @@ def find_extensions(
                 extension = _found(entry, _class_of(entry), ())._replace(name=extension.name)
             _reserve_paths(extension, taken)
         except ExtensionLoadError as refused:
-            faults.append(f"extension {number} ({entry.actor}): {refused}")
+            cause = refused.__cause__
+            if port_holders is not None and isinstance(cause, OSError) and cause.errno == errno.EADDRINUSE:
+                port_holders.add(package)
+            else:
+                faults.append(f"extension {number} ({entry.actor}): {refused}")
         else:
             found.append(extension)
     if faults:

@@ -1,10 +1,11 @@
 """A running member judges its next start by the files on the disk, not by the code that it has imported."""
 
+import socket
 from contextlib import closing
 
 import pytest
 
-from tests.e2e.harness import Server, actcd, wait_for
+from tests.e2e.harness import START_TIMEOUT_S, Server, actcd, wait_for
 from tests.e2e.process.starts import Typed
 from tests.e2e.seats import PATIENCE_S, Seats
 
@@ -70,3 +71,25 @@ def test_a_member_without_a_file_is_checked_with_its_flags_and_variables(tmp_pat
         (tmp_path / "password").write_text("")
         wait_until_refused(member, 1)
         assert "password is empty" in member.log_tail()
+
+
+def test_the_check_ends_although_a_module_has_started_a_thread(tmp_path):
+    install(tmp_path)
+    (tmp_path / "feed_parts/words.py").write_text("import threading\nthreading.Timer(600, print).start()\n")
+    with closing(Typed(actcd(), tmp_path)) as member:
+        assert member.use({"extensions": [{"actor": "feed:Feed"}]}).check()[0] == 0
+        assert member.use({"extensions": [{"actor": "feed:Absent"}]}).check()[0] == 1
+
+
+def test_a_module_whose_port_is_in_use_is_not_checked_but_the_others_are(tmp_path):
+    install(tmp_path)
+    # Like a library of metrics, it cannot be imported twice.
+    once = "import os, socket\nassert 'FEED' not in os.environ\nos.environ['FEED'] = '1'\n"
+    feeds = [{"actor": "feed:Feed"}] * 2
+    with socket.create_server(("127.0.0.1", 0)) as held, closing(Typed(actcd(), tmp_path)) as member:
+        (tmp_path / "feed_parts/words.py").write_text(f"{once}socket.create_server({held.getsockname()})\n")
+        code, output = member.use({"extensions": feeds}).check("--strict")
+        assert (code, "note: the module feed could not be checked" in output) == (0, True), output
+        code, output = member.use({"extensions": [*feeds, {"actor": "absent:Feed"}]}).check()
+        assert (code, "error: extension 3 (absent:Feed)" in output) == (1, True), output
+        assert member.use({"extensions": feeds}).launch().wait(START_TIMEOUT_S) == 1

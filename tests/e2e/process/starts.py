@@ -43,7 +43,10 @@ class Typed(Server):
     def check(self, *flags, program=None):
         """Return the exit code and the output of `check-config` for the next start."""
         with self._popen("check-config", *flags, *self.words, program=program, stdout=subprocess.PIPE, text=True) as it:
-            output = it.communicate(timeout=START_TIMEOUT_S)[0]
+            try:
+                output = it.communicate(timeout=START_TIMEOUT_S)[0]
+            finally:
+                it.kill()
         return it.returncode, output
 
     def assert_refused(self, *parts):
