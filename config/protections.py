@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.config.config_warnings import nearest
 from actcd.config.errors import Fault
-from actcd.config.schema import ROOT_PASSWORD_FILE
+from actcd.config.schema import DECLARED, ROOT_PASSWORD_FILE
 from actcd.config.tls import clients_side, peers_side
 
 if TYPE_CHECKING:
@@ -32,6 +32,12 @@ _KEYS: Final = {
 }
 """The key in the file for each spelling, without `peer-`. The last ones only resemble a protection."""
 _LIKENESS_MIN: Final = 0.85
+_VARIABLES: Final = {
+    each.setting.name: each.setting.variable
+    for each in DECLARED
+    if each.setting.flag and _KEYS.get(each.setting.name.removeprefix("peer-"))
+}
+"""The variable of each flag that is a protection or the data directory."""
 _OFF: Final = frozenset(("", "~", "null", "0", "f", "false", "n", "no", "off", "*"))
 
 
@@ -49,20 +55,37 @@ class Request(NamedTuple):
         return self.key.removeprefix("--").removeprefix("ETCD_").lower().replace("_", "-")
 
     @property
+    def name(self) -> str:
+        """Its words. Outside the file, the flag that they are or misspell; empty if that is none of _VARIABLES.
+
+        Other programs have similar variables, such as ETCD_CLIENT_CERT_PATH, so only one slip of the finger counts.
+        """
+        if self.line:
+            return self.words
+        typed = self.words.replace("crt", "cert").replace("-", "")  # crt is no slip for crl
+        return next((name for name in _VARIABLES if _within_one_slip(typed, name.replace("-", ""))), "")
+
+    @property
     def meant(self) -> str:
         """The last part of the key that it asks for; empty if that is no protection, or is turned off."""
         if self.value.lower() in _OFF:
             return ""
-        spelling = nearest(self.words.rpartition(".")[2].removeprefix("peer-"), _KEYS, _LIKENESS_MIN)
-        is_for_clients = spelling == "ca-file" and not self.line  # several of etcd's clients read such a variable
-        return "" if spelling is None or is_for_clients else _KEYS[spelling]
+        spelling = nearest(self.name.rpartition(".")[2].removeprefix("peer-"), _KEYS, _LIKENESS_MIN)
+        return "" if spelling is None else _KEYS[spelling]
+
+
+def _within_one_slip(typed: str, name: str) -> bool:
+    """Whether the texts are equal, except for one missing, added or wrong letter, or two swapped neighbours."""
+    while typed and typed[0] == name[:1]:
+        typed, name = typed[1:], name[1:]
+    return typed[1:] in {name, name[1:]} or typed in {name[1:], name[:2][::-1] + name[2:]}
 
 
 def lost_protections(config: Config, requests: Iterable[Request], path: str) -> Iterator[Fault]:
     """Yield a fault for each request whose protection *config* lacks. *path* is the file, if there is one."""
     for request in requests:
         for key, result in _lacking(config, request):
-            advice = f"write {key} in {path}, once" if path else "spell it as in `actcd help flags`"
+            advice = f"write {key} in {path}, once" if path else f"spell it {_VARIABLES[request.name]}"
             rule = f"{request.key} is ignored, so {result}: {advice}, or remove it"
             yield Fault(request.key, None, rule, line=request.line)
 
@@ -84,7 +107,7 @@ def _lacking(config: Config, request: Request) -> Iterator[tuple[str, str]]:
         yield key, "passwords of any length would be accepted"
     elif key == "host-whitelist" and set(config.security.host_whitelist) <= {"*"}:
         yield key, "requests for any host name would be answered"
-    elif "peer" in request.words:
+    elif "peer" in request.name:
         yield from _lacking_on(peers_side(config), key, "peer")
     else:
         yield from _lacking_on(clients_side(config), key, "client")

@@ -93,9 +93,36 @@ def test_every_setting_that_lists_or_verifies_is_refused_beside_a_file():
         )
 
 
-def test_a_misspelt_variable_is_refused_but_none_of_a_client():
-    assert "is ignored" in refusal(None, ETCD_CLIENT_CERT_AUHT="true")
-    assert isinstance(started(None, ETCD_CA_FILE="a", ETCD_CLIENT_CERT="b", ETCD_TRUSTED_CA="c"), RunServer)
+@pytest.mark.parametrize(
+    ("typed", "meant"),
+    [
+        ("CLIENT_CERT_AUHT", "CLIENT_CERT_AUTH"),
+        ("CLIENT_CRT_AUTH", "CLIENT_CERT_AUTH"),
+        ("CLIENTCERT_AUTH", "CLIENT_CERT_AUTH"),
+        ("PER_CLIENT_CERT_AUTH", "PEER_CLIENT_CERT_AUTH"),
+        ("TRUSTED_CA_FILES", "TRUSTED_CA_FILE"),
+        ("PEER_TRASTED_CA_FILE", "PEER_TRUSTED_CA_FILE"),
+        ("HOST_WHITE_LIST", "HOST_WHITELIST"),
+    ],
+)
+def test_a_misspelt_variable_is_refused_with_the_name_of_its_setting(typed, meant):
+    found = refusal(None, **{f"ETCD_{typed}": "true"})
+    assert ("is ignored" in found, f"spell it ETCD_{meant}," in found) == (True, True), found
+    assert ("check no peer" in found) == meant.startswith("PEER")
+
+
+@pytest.mark.parametrize("text", [None, "name: a"])
+def test_the_variables_of_other_programs_are_no_requests(text):
+    names = """CERT_PATH CLIENT_CERT_PATH PEER_CERT_PATH CLIENT_CERT_DATA CLIENT_CA_FILE CA_CERT CACERT CA_CERT_FILE
+        CERT KEY AUTH CA_FILE PEER_CA_FILE CLIENT_CERT TRUSTED_CA CLIENT_AUTH CLIENT_AUTH_ENABLED CLIENT_AUTH_USER
+        CERT_AUTH CLIENT_AUTH_PASSWORD CLIENT_CRT_FILE PEER_CRT_FILE CRT_FILE CLIENT_CA CLIENT_CA_CERT TLS_CA_FILE
+        SSL_CA_FILE DATA DATA_PATH DATA_DISK CERT_DIR CA_DIR HOST HOSTS HOSTNAME HOST_LIST CLIENT_PORT
+        CLIENT_PORT_2379_TCP_ADDR CLIENT_SERVICE_HOST PEER_SERVICE_PORT ROOT_PASSWORD ROOT_PASSWORD_FILE
+        PASSWORD_FILE"""
+    for name in names.split():
+        command = started(text, **{f"ETCD_{name}": "/a"})
+        assert isinstance(command, RunServer), command
+        assert command.data_dir_choice == started(text).data_dir_choice, name
 
 
 def test_a_line_without_indentation_may_have_belonged_to_the_peers():
