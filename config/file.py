@@ -82,7 +82,8 @@ def _requests(documents: Sequence[yaml.Node]) -> Iterator[Request]:
         is_section = pairs_of(value) and nearest(key.replace("_", "-"), sections, 0.8)
         for inner, given in pairs_of(value) if is_section else [(name, value)]:
             if not inner.value.startswith("x-"):
-                text = given.value if isinstance(given.value, str) else "..." * bool(given.value)
+                items = given.value if isinstance(given, yaml.SequenceNode) else [given]
+                text = ",".join(it.value if isinstance(it.value, str) else "..." * bool(it.value) for it in items)
                 yield Request(f"{key}.{inner.value}" if is_section else inner.value, text, inner.start_mark.line + 1)
 
 

@@ -47,6 +47,7 @@ class Request(NamedTuple):
     key: str
     """With dots between the levels of a file."""
     value: str
+    """With commas between the items of a list."""
     line: int = 0
     """0 outside the file."""
 
@@ -68,7 +69,7 @@ class Request(NamedTuple):
     @property
     def meant(self) -> str:
         """The last part of the key that it asks for; empty if that is no protection, or is turned off."""
-        if self.value.lower() in _OFF:
+        if {part.strip() for part in self.value.lower().split(",")} <= _OFF:
             return ""
         spelling = nearest(self.name.rpartition(".")[2].removeprefix("peer-"), _KEYS, _LIKENESS_MIN)
         return "" if spelling is None else _KEYS[spelling]

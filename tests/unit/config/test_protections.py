@@ -182,3 +182,10 @@ def test_a_shortest_password_without_a_value_is_refused():
 def test_an_empty_file_is_refused_but_not_one_of_comments(text):
     assert "the file is empty" in refusal(text)
     assert isinstance(started(f"#name: a\n{text}"), RunServer)
+
+
+@pytest.mark.parametrize("value", ['"*"', '["*"]', '["*", "*"]', "[]", '[""]', '" * "', '"*,"', '\n- "*"'])
+def test_every_form_of_a_list_that_allows_all_hosts_is_accepted(value):
+    assert isinstance(started(f"host-whitelist: {value}"), RunServer)
+    assert isinstance(started("name: a", ETCD_HOST_WHITELIST="*, *"), RunServer)
+    assert "is ignored" in refusal(f"host_whitelist: ['', a]\nhost-whitelist: {value}")
