@@ -33,3 +33,7 @@ class ConfigWarning(NamedTuple):
         """Return it as one line for a terminal."""
         details = ", ".join(f"{key}={value}" for key, value in self.fields.items())
         return message_line(f"{self.text} ({details})") if details else self.text
+
+
+NO_SETTING = ConfigWarning("warning", "the file has no setting, so all have their defaults", fails_strict=True)
+"""As a failed template leaves it, with only its comments. The sample file is like that, too, so a member starts."""

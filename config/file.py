@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import yaml
 
-from actcd.config.config_warnings import ConfigWarning, nearest
+from actcd.config.config_warnings import NO_SETTING, ConfigWarning, nearest
 from actcd.config.deprecated import RETIRED_FILE_KEYS
 from actcd.config.errors import BadValue, Fault
 from actcd.config.go_yaml import first_node, line_of, nodes_of, number, pairs_of, parse_yaml
@@ -54,13 +54,15 @@ def read_file(text: str) -> FileValues:
     if root in (None, {}) and "#" not in text:  # the result of a failed template, or of an editor on a full disk
         return FileValues({}, (Fault("", None, _EMPTY),))
     if root is None:
-        return FileValues({})
+        return FileValues({}, notes=(NO_SETTING,))
     if not isinstance(root, dict):
         reason = f"the configuration file must hold keys and values at its top{_hint(text)}"
         return FileValues({}, (Fault("", None, reason),))
     by_name: dict[str, object] = {}
     faults: list[Fault] = []
     _walk(root, (), by_name, faults, notes)
+    if not by_name:
+        notes.append(NO_SETTING)
     valueless = tuple(name for name, value in by_name.items() if value is None)
     by_name = {name: value for name, value in by_name.items() if value is not None}
     unknown = [str(note.fields["key"]) for note in notes if note.text == UNKNOWN_KEY]

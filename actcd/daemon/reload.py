@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, final
 from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
+from actcd.config.config_warnings import NO_SETTING
 from actcd.config.errors import ConfigError
 from actcd.config.load import load_file
 from actcd.config.reload import reload
@@ -49,6 +50,8 @@ RECHECK_POLLS: Final = 60
 """The same for the check, which costs a process. It is also the time for a check, whose imports may hang."""
 REFUSAL_CHARACTERS_MAX: Final = 500
 """The longest cause of a refusal that a seat's report quotes. The log has all of it."""
+EMPTIED: Final = "the file has no setting any more: put its content back, or write at least one setting"
+"""A start would succeed, but with defaults. Only the running member knows that the file had settings."""
 
 
 class Check(Protocol):
@@ -233,6 +236,9 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         except (ConfigError, ExtensionLoadError) as refused:
             self._load_fault = without_secrets(str(refused))
             return
+        if NO_SETTING in loaded.notes and NO_SETTING not in file.loaded.notes:
+            self._load_fault = EMPTIED
+            return
         is_news, self._load_fault = is_asked or bool(self._load_fault), ""
         known = (*file.loaded.notes, *notes_of(file.extensions))
         write_notes(self._logger, [note for note in (*loaded.notes, *notes_of(extensions)) if note not in known])
@@ -255,6 +261,7 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
 
     def _conclude(self, fault: str) -> None:
         """Take the result of a check, and log it unless it is known."""
+        fault = EMPTIED if self._load_fault == EMPTIED else fault
         self._start_fault, self._is_checking, self._checked_at = without_secrets(fault), False, self._polls_count
         faults, path = (self._load_fault, self._start_fault), self._file.path
         if faults == self._logged:

@@ -371,3 +371,25 @@ def test_systemd_shows_a_wait_and_a_refusal_until_they_end(file, monkeypatch):
     file.rename("")
     (fault,) = errors_of_check_config(file)
     assert sent == ["waiting for b", f"waiting for b; could not start again: {fault}", "waiting for b", ""]
+
+
+@pytest.mark.parametrize("text", ["# managed by ansible\n", "---\n# nothing\n", "Error: template failed\n"])
+def test_a_file_that_loses_all_its_settings_is_refused_and_fails_a_strict_check(file, text):
+    file.rename(good := FIRST + "limits: [{prefix: a, keys: 1}]")
+    file.poll(6)
+    file.updates()
+    file.rename(text)
+    assert [line["event"] for line in file.poll(RECHECK_POLLS + 6)] == [REFUSED]
+    (update,) = file.updates()
+    assert (len(update.config.own.limits), "no setting" in update.refusal) == (1, True)
+    assert (checked(file.path).exit_code, checked(file.path, "--strict").exit_code) == (0, 1)
+    file.rename(good)
+    file.poll(6)
+    assert file.updates() == [update._replace(refusal="")]
+
+
+def test_a_member_that_has_started_with_only_comments_follows_its_file(tmp_path, monkeypatch):
+    monkeypatch.setitem(globals(), "FIRST", "#name: default\n")
+    file = Followed(tmp_path)
+    file.rename("# edited\n")
+    assert (file.poll(6), file.updates()) == ([], [])

@@ -71,6 +71,7 @@ MESSAGES: Final = {
     "config-large-requests": "the largest request exceeds what is recommended",
     "config-max-snapshots": ("--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
     "config-no-fsync": ("a power failure can lose acknowledged writes, and the member may then have to be replaced"),
+    "config-no-setting": "the file has no setting, so all have their defaults",
     "config-peers-without-tls": (
         "peers are served without TLS on a network address: anyone on the network can pose as a member"
     ),
