@@ -34,6 +34,7 @@ _TWICE: Final = "is given twice, and only the last one would count; join them"
 _NO_RULES: Final = _words(
     "$schema $id id $anchor $comment $defs $vocabulary definitions title description default examples deprecated"
     " readOnly writeOnly format contentEncoding contentMediaType contentSchema"
+    " discriminator example externalDocs xml"  # annotations of OpenAPI, which pydantic also writes
 )
 _RULES_4: Final = _words(
     "$ref type enum allOf anyOf oneOf not multipleOf minimum maximum exclusiveMinimum exclusiveMaximum minLength"
@@ -73,7 +74,7 @@ def read_schema(source: dict[str, object] | Path) -> dict[str, Any]:
         raise ValueError("it is not an object")  # noqa: TRY004 - the file's content is wrong
     if faults := list(_adapt(schema, "$", _NEWEST)):
         more = f" ({len(faults) - FAULTS_MAX} more)" if len(faults) > FAULTS_MAX else ""
-        raise ValueError(". ".join(faults[:FAULTS_MAX]) + more)
+        raise ValueError(". ".join(faults[:FAULTS_MAX]).replace("?. ", "? ") + more)
     return schema
 
 

@@ -105,6 +105,13 @@ def test_a_reference_to_an_existing_file_is_not_followed(tmp_path):
         ("{a: 1, b: 1, c: 1, d: 1}", "c has no effect; begin names of your own with x- (1 more)"),
         ("x-a: &a {type: string}\nitems: {<<: *a, type: integer}", None),
         ("then: {type: string}", "without if"),
+        ("oneOf: [{type: integer}]\ndiscriminator: {propertyName: kind, mapping: {a: '#/$defs/A'}}", None),
+        ("example: {a: 1}\nexternalDocs: {url: 'https://example.org'}\nxml: {name: a}", None),
+        ("nullable: false", "nullable has no effect"),
+        (
+            "require: [a]\nminimun: 1\nz: 1",
+            "did you mean required? $: minimun has no effect; did you mean minimum? $: z",
+        ),
         ("$schema: http://json-schema.org/schema#", None),
         ("$schema: https://json-schema.org/draft-07/schema\nprefixItems: []", "no effect in http://"),
         ("$schema: http://json-schema.org/draft-07/schema#\nitems: {$ref: '#', maxItems: 1}", "beside $ref"),
