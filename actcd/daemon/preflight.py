@@ -119,10 +119,11 @@ def _data_faults(loaded: Loaded) -> Iterator[str]:
 
 
 def _stays_open(config: Config, store: Path) -> bool:
-    """Whether authentication is off. A member without data that joins a cluster learns that only from the others."""
-    if store.exists():
+    """Whether authentication is known to be off. A member that may join a cluster learns that only from the others."""
+    try:
         return read_live_rows(store, Bucket.AUTH.prefix).get(ENABLED_KEY) != b"\x01"
-    return bool(config.seats.members) or config.clustering.initial_cluster_state != "existing"
+    except OSError:
+        return not (store.exists() or config.seats.members or config.clustering.initial_cluster_state == "existing")
 
 
 def _log_faults(config: Config) -> Iterator[str]:

@@ -258,6 +258,13 @@ def test_check_config_finds_what_prevents_a_start_or_is_misread(tmp_path, line, 
     assert checked(tmp_path / "actcd.yaml", "--strict").exit_code == 1
 
 
+def test_a_listed_member_without_data_may_learn_from_its_cluster_that_authentication_is_on(tmp_path):
+    text = "name: a\ndata-dir: HERE\ninitial-root-password-file:\nmembers: a=http://a:1,b=http://b:1,c=http://c:1"
+    assert check(tmp_path, text)[0] == 0
+    (tmp_path / "data/member/db").mkdir(parents=True)  # a store that cannot be read, which the member would replace
+    assert check(tmp_path, text)[0] == 0
+
+
 def test_the_file_of_all_members_can_be_checked_on_another_machine(tmp_path):
     assert check(tmp_path, "data-dir: HERE\nmembers: seat-a=http://127.0.0.1:1234")[0] == 0
     for flags, code in (("--strict", 1), ("--strict --name seat-a", 0), ("--name seat-b", 1)):
