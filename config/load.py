@@ -73,6 +73,8 @@ class DataDirChoice(NamedTuple):
     is_default: bool = False
     objection: str = ""
     """Why another folder may have been meant, and the way out."""
+    ignored: tuple[tuple[str, str], ...] = ()
+    """The keys, flags and variables that name another folder than data-dir does, each with its folder."""
 
 
 class Loaded(NamedTuple):
@@ -268,11 +270,13 @@ def _finish(given: dict[str, SettingValue], found: _Found, machine: SystemInfo) 
 def _choice(typed: str, config: Config, found: _Found, working_dir: str) -> DataDirChoice:
     if typed.startswith("~"):
         return DataDirChoice(objection="~ is another folder under sudo or systemd: write the whole path as data-dir")
-    for request in () if typed else (each for each in found.requests if each.meant == DATA_DIR):
-        if PurePath(read_path(request.value, working_dir, is_written=True)) != PurePath(config.member.data_dir):
-            advice = f"write data-dir once in {found.path}, without indentation" if found.path else "set ETCD_DATA_DIR"
-            return DataDirChoice(objection=f"{request.key}, which names {request.value}, is ignored: {advice}")
-    return DataDirChoice(is_default=not typed)
+    folders = {it: read_path(it.value, working_dir, is_written=True) for it in found.requests if it.meant == DATA_DIR}
+    ignored = {it: folder for it, folder in folders.items() if PurePath(folder) != PurePath(config.member.data_dir)}
+    if typed or not ignored:
+        return DataDirChoice(is_default=not typed, ignored=tuple((it.key, folder) for it, folder in ignored.items()))
+    first = next(iter(ignored))
+    advice = f"write data-dir once in {found.path}, without indentation" if found.path else "set ETCD_DATA_DIR"
+    return DataDirChoice(objection=f"{first.key}, which names {first.value}, is ignored: {advice}")
 
 
 def _replace_retired(given: dict[str, SettingValue], faults: list[Fault], notes: list[ConfigWarning]) -> None:

@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+import fcntl
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.config.urls import parse_url
 from actcd.core.membership.member import MalformedMember, member_from_json
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.daemon.bootstrap.datadir import DataDirectoryError
+from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.live_rows import read_live_rows
 
 if TYPE_CHECKING:
     from actcd.config.load import Loaded
     from actcd.config.schema import Config
+    from actcd.config.urls import Url
+
+_ETCDS_STORE: Final = "member/snap/db"
 
 
 def expect_own_data(loaded: Loaded) -> None:
@@ -25,8 +30,14 @@ def expect_own_data(loaded: Loaded) -> None:
         return
     if choice.objection:
         raise DataDirectoryError(f"there is no data in {data_dir}, and {choice.objection}")
+    for key, folder in choice.ignored:
+        if _has_member(Path(folder)) and not _is_in_use_by_another(Path(folder), config):
+            raise DataDirectoryError(
+                f"there is no data in {data_dir}, but {folder} has a member's, and {key}, which names it, is ignored: "
+                f"set data-dir to that folder, or remove {key}"
+            )
     for other in sorted(data_dir.parent.glob("*.etcd")) if choice.is_default else ():
-        if _has_member(other) and _may_be_own(other, config):
+        if _has_member(other) and _may_be_own(other, config) and not _is_in_use_by_another(other, config):
             raise DataDirectoryError(
                 f"there is no data in {data_dir}, but {other} may have this member's, from before a change of its "
                 "name: set data-dir to the folder that you mean"
@@ -42,10 +53,41 @@ def _may_be_own(data_dir: Path, config: Config) -> bool:
     name = data_dir.name.removesuffix(".etcd")
     if name in {each.name for each in config.seats.members} | {each.name for each in config.clustering.initial_cluster}:
         return False  # another member of this cluster
-    ports = {url.port for url in config.clustering.initial_advertise_peer_urls}
+    ports, urls = {url.port for url in config.clustering.initial_advertise_peer_urls}, _peer_urls(data_dir)
+    return urls is None or any(url.port in ports for url in urls)
+
+
+def _is_in_use_by_another(data_dir: Path, config: Config) -> bool:
+    """Whether a member with another peer URL runs in *data_dir*. check-config may run beside this member itself."""
+    is_locked = _is_locked(data_dir / "member" / "lock") or _is_locked(data_dir / _ETCDS_STORE)
+    return is_locked and not any(
+        it in config.clustering.initial_advertise_peer_urls for it in _peer_urls(data_dir) or ()
+    )
+
+
+def _is_locked(path: Path) -> bool:
     try:
-        members = [*map(member_from_json, read_live_rows(data_dir / "member" / "db", Bucket.MEMBERS.prefix).values())]
-        owners = [each for each in members if each.name == name] or members  # it may have run under its new name
-        return any(parse_url(url).port in ports for each in owners for url in each.peer_urls)
-    except (OSError, ValueError, MalformedMember):  # such as a directory of etcd
-        return True
+        with path.open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
+def _peer_urls(data_dir: Path) -> list[Url] | None:
+    """Return the peer URLs of the member that the folder is named after, or else of all; None if it is unreadable."""
+    try:
+        members = [*map(member_from_json, _member_rows(data_dir))]
+        owners = [each for each in members if each.name == data_dir.name.removesuffix(".etcd")] or members
+        return [parse_url(url) for each in owners for url in each.peer_urls]
+    except (OSError, ValueError, BoltError, MalformedMember):
+        return None
+
+
+def _member_rows(data_dir: Path) -> list[bytes]:
+    if not (data_dir / _ETCDS_STORE).is_file():
+        return [*read_live_rows(data_dir / "member" / "db", Bucket.MEMBERS.prefix).values()]
+    from actcd.storage.bbolt.reader import BoltFile, HashCheck  # only needed beside etcd
+
+    with BoltFile(data_dir / _ETCDS_STORE, hash_check=HashCheck.SKIPPED) as store:
+        return [row for _, row in store.items(Bucket.MEMBERS.bucket_name.encode())]

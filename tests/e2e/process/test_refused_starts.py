@@ -9,6 +9,7 @@ from actcd.client.errors import EtcdError
 from tests.e2e.forked import run_command
 from tests.e2e.harness import LONG_TIMEOUTS, START_TIMEOUT_S, actcd, wait_for
 from tests.e2e.process.starts import Typed
+from tests.e2e.releases import etcd
 from tests.e2e.upgrades.released import PREVIOUS, release
 from tests.support.samples import sampled
 
@@ -34,7 +35,19 @@ def test_a_misspelt_data_dir_does_not_start_an_empty_member(member, tmp_path):
 def test_an_ignored_data_dir_is_harmless_if_the_data_is_where_the_member_looks(member):
     assert member.use({}, ETCD_DATA_DIR="./default.etcd/").value("kept") is None
     assert member.use({"data_dir": "elsewhere"}).value() == "kept"
+    assert member.use({"data-dir": "new"}, ETCD_DATA_DIR="without-data").value() is None
     assert member.use({"data-dir": "new"}, ETCD_DATA_DIR="default.etcd").value() is None
+
+
+def test_an_ignored_data_dir_that_has_data_stops_a_member_whose_own_has_none(member, tmp_path):
+    member.use({"data-dir": "real"}).value("kept")
+    for settings, flags in (({}, ["--data-dir=real"]), ({"data_dir": "real"}, [])):
+        member.use({"data-dir": "other", **settings}, *flags)
+        member.assert_refused(f"no data in {tmp_path}/other", f"{tmp_path}/real has", "is ignored")
+    member.use({"data-dir": "real"}).start()
+    assert member.use({"data-dir": "other"}, "--data-dir=real").check()[0] == 1
+    with closing(Typed(actcd(), tmp_path)) as other:
+        assert other.use({"data-dir": "other"}, "--data-dir=real").check()[0] == 0, "another member runs there"
 
 
 @pytest.mark.extended
@@ -66,11 +79,26 @@ def test_other_members_may_have_their_default_folders_in_the_same_place(member, 
     member.use({"name": "a"}).start()
     with closing(Typed(actcd(), tmp_path)) as other:
         assert other.use({"name": "b"}).value() is None
-    # At another address of this machine, a member of the same cluster has the same port.
+    assert member.use({"name": "c"}).check()[0] == 1, "it is asked beside that very member"
+    # At another address of this machine, a member has the same port.
     moved = f"http://127.0.0.2:{member.peer_port}"
     urls = dict.fromkeys(("listen-peer-urls", "initial-advertise-peer-urls"), moved)
+    assert member.use({"name": "c", **urls}).check()[0] == 0
+    member.stop()
     assert member.use({"name": "c", **urls}).check()[0] == 1
     assert member.use({"name": "c", **urls, "initial-cluster": f"a={member.peer_url},c={moved}"}).check()[0] == 0
+
+
+@pytest.mark.reference
+def test_the_default_folder_of_an_etcd_counts_only_with_the_same_peer_port(member, tmp_path):
+    with closing(Typed(etcd(), tmp_path)) as real:
+        same = real.addresses()
+        moved = {key: url.replace("127.0.0.1", "127.0.0.2") for key, url in same.items()}
+        real.use({"name": "real"}).start()
+        wait_for(lambda: member.use({"name": "new", **same}).check()[0] == 1, START_TIMEOUT_S, "the store is written")
+        assert [member.use({"name": "new", **urls}).check()[0] for urls in ({}, moved)] == [0, 0]
+        real.stop()
+        assert [member.use({"name": "new", **urls}).check()[0] for urls in ({}, moved, same)] == [0, 1, 1]
 
 
 @pytest.mark.parametrize("note", sampled(["", "\0\0", "a restore has replaced its cluster"], ""))
