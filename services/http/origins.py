@@ -46,7 +46,8 @@ def is_own_host(host: str, own_names: Container[str]) -> bool:
 def refuse_origin(request: HttpRequest, responder: HttpResponder) -> None:
     text = (
         f"The request is from a web page of {request.headers['origin']}, and any site could send such a request.\n"
-        "If you trust that origin, add it to the setting cors. Other clients and proxies can omit the header Origin.\n"
+        "If you trust that origin, add it to a member's setting cors, and call that member: grpc-proxy has no such "
+        "setting. Other clients and proxies can omit the header Origin.\n"
     )
     responder.reply(403, PLAIN, text.encode(errors="replace"))
 

@@ -165,4 +165,5 @@ def test_without_cors_no_listener_serves_another_site(tmp_path):
             with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60.0)) as connection:
                 connection.request("POST", path, b'{"key": "YQ=="}', {"Origin": "https://site"})
                 answer = connection.getresponse()
-                assert (answer.status, b"setting cors" in answer.read()) == (403, True)
+                text = answer.read()
+                assert (answer.status, b"a member's setting cors" in text, b"grpc-proxy" in text) == (403, True, True)
