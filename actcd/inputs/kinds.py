@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from enum import Enum
-from typing import Any
+from typing import Any, Final
 
 from actcd.inputs.pasted import prefix_fault
 from actcd.inputs.paths import exists, has_files, path_fault, read_path
@@ -34,6 +34,9 @@ class Input(Enum):
     """Its parser checks the range."""
 
 
+PATHS: Final = (Input.WRITTEN_PATH, Input.READ_PATH, Input.DATA_PATH)
+
+
 class BadInput(ValueError):
     """A value is refused. The text has the cause and the way out, but not the value, which may be a secret."""
 
@@ -45,7 +48,7 @@ def read_input(kind: Input, value: Any, working_dir: str = "") -> Any:
     """
     meant, fault = value, ""
     match kind:
-        case Input.WRITTEN_PATH | Input.READ_PATH | Input.DATA_PATH:
+        case _ if kind in PATHS:
             meant = read_path(value, working_dir, is_written=kind is not Input.READ_PATH)
             is_in_use = {Input.READ_PATH: exists, Input.DATA_PATH: has_files}.get(kind)
             fault = path_fault(value, working_dir)

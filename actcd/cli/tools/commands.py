@@ -20,7 +20,8 @@ from actcd.config.booleans import parse_bool
 from actcd.config.durations import parse_duration_s
 from actcd.config.errors import BadValue
 from actcd.config.whole_numbers import INT64_MAX, parse_number
-from actcd.inputs.kinds import BadInput, Input, read_input
+from actcd.core.secret import without_secrets
+from actcd.inputs.kinds import PATHS, BadInput, Input, read_input
 from actcd.inputs.pasted import mistyped_flag
 
 if TYPE_CHECKING:
@@ -262,7 +263,8 @@ def _read_inputs(command: Command, words: list[str], values: dict[str, Any]) -> 
         try:
             return read_input(kind, value)
         except BadInput as error:
-            raise BadArguments(f"{name}: {error}") from None
+            shown = f" {without_secrets(value)}" if kind in PATHS else ""
+            raise BadArguments(f"{name}{shown}: {error}") from None
 
     for option in command.all_options:
         if option.name in values:

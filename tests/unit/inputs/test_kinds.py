@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from actcd.inputs.kinds import Input
-from tests.unit.inputs.listed import NEEDED_FILES, entries
+from tests.unit.inputs.listed import NEEDED_FILES, arguments, entries
 
 OWN_READERS = {
     "data": "KEY RANGE_END VALUE PROPOSAL before-delete separator",
@@ -98,7 +98,10 @@ def test_paths_and_prefixes(tmp_path, kinds, text, place, refusal):
         found = entry.give(text)
         if refusal:
             assert refusal in found.refusal, entry
-            assert text not in found.refusal, "it may be a secret in place of its path"
+            if place and entry.place in {path for _, path, _ in arguments()}:
+                assert text in found.refusal, "no command has a file with a password"
+            else:
+                assert text not in found.refusal, "it may be a secret in place of its path"
         else:
             assert not found.refusal, entry
             assert Path(found.value).absolute() == meant if place else found.value == text, entry

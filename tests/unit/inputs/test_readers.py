@@ -267,6 +267,11 @@ def test_a_node_refuses_a_variable_in_its_paths_but_not_in_the_working_directory
         node.start()
 
 
+def test_a_command_shows_a_refused_path_without_its_secrets():
+    with pytest.raises(BadArguments, match=r" https://<redacted>@host/a\.db: a URL"):
+        read(TOOLS["snapshot"], ["save", "https://joe:hunter2@host/a.db"])
+
+
 def test_a_flag_with_a_long_dash_is_refused_by_every_command():
     for command, _ in list(walk(program(), "actcd"))[1:]:
         for name in (each.name for each in command.all_options if not command.commands):
