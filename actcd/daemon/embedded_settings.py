@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import os
+import re
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from pathlib import Path
@@ -45,8 +46,16 @@ def _absolute(value: Any) -> object:
 
 def path_setting(given: str | os.PathLike[str]) -> str:
     """Return the absolute path. One with `~` or with a fault stays as it is, because the loader has rules for these."""
-    text = os.fsdecode(given)
+    text = _text_of(given)
     return text if text.startswith("~") or path_fault(text) else forced(str(absolute_path(text)))
+
+
+def _text_of(given: str | os.PathLike[str]) -> str:
+    """Return a path as text. A path object is forced unless it is a URL, because pathlib drops its `./`."""
+    text = os.fsdecode(given)
+    if isinstance(given, str) or not path_fault(text) or re.match(r"[\w+.-]+:/", text):
+        return text
+    return text.replace("/", "/./", 1) if text.startswith(("/", "~/")) else f"./{text}"
 
 
 def absolute_path(given: str | os.PathLike[str]) -> Path:
@@ -63,7 +72,7 @@ def _plain(value: object) -> object:
     if isinstance(value, type):
         return f"{value.__module__}:{value.__name__}"
     if isinstance(value, os.PathLike):
-        return os.fsdecode(value)
+        return _text_of(value)
     if dataclasses.is_dataclass(value):
         return {each.name: getattr(value, each.name) for each in dataclasses.fields(value) if each.init}
     if isinstance(value, Mapping):

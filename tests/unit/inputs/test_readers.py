@@ -267,6 +267,18 @@ def test_a_node_refuses_a_variable_in_its_paths_but_not_in_the_working_directory
         node.start()
 
 
+def test_a_node_takes_a_path_object_as_it_is_unless_it_is_a_url(tmp_path):
+    """Pathlib drops the `./` that forces a text."""
+    backups = {"actor": BackupActor, "options": {"folder": Path("./a:b/$c")}}
+    for given, meant in (("./w$x/e", "w$x/e"), (tmp_path / "w$x/e", "w$x/e"), ("~/w$x", "home/w$x")):
+        with closing(Node(Path(given), settings={"wal-dir": Path("./${WAL}")}, extensions=[backups])) as node:
+            config = node.config()
+        assert [*map(Path, config.member[1:3])] == [tmp_path / meant, tmp_path / "${WAL}"]
+        assert find_extensions(config.own.extensions)[0].options.folder == f"{tmp_path}/a:b/$c"
+    with closing(Node(Path("s3://bucket/a"))) as node, pytest.raises(ConfigError, match="local folder"):
+        node.config()
+
+
 def test_a_command_shows_a_refused_path_without_its_secrets():
     with pytest.raises(BadArguments, match=r" https://<redacted>@host/a\.db: a URL"):
         read(TOOLS["snapshot"], ["save", "https://joe:hunter2@host/a.db"])
