@@ -24,7 +24,7 @@ def has_curly_quotes(text: str) -> bool:
 
 def prefix_fault(prefix: str) -> str:
     """Return why *prefix* would match none of the keys that were meant; empty if there is no sign of that."""
-    if "*" in prefix:
+    if prefix.endswith("*"):  # elsewhere it may be a name, as in SkyDNS
         return "there are no wildcards, so * would match only itself; end the text before it"
     if prefix.strip(" ") != prefix.strip():
         return "it begins or ends with a line end or an unusual space; remove that"
