@@ -27,11 +27,12 @@ from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extens
 from actcd.extension import ExtensionActor
 from actcd.extensions.backup import BackupActor
 from actcd.inputs import files, paths
+from actcd.inputs.kinds import Input
 from actcd.inputs.passwords import PASSWORD_BYTES_MAX, BadPassword, read_password
 from actcd.inputs.pasted import LONG_DASHES
 from actcd.testing.seed import read_data
 from tests.unit.cli.command_tree import walk
-from tests.unit.inputs.listed import loaded
+from tests.unit.inputs.listed import entries, loaded
 
 
 @pytest.fixture(autouse=True)
@@ -277,6 +278,17 @@ def test_a_node_takes_a_path_object_as_it_is_unless_it_is_a_url(tmp_path):
         assert find_extensions(config.own.extensions)[0].options.folder == f"{tmp_path}/a:b/$c"
     with closing(Node(Path("s3://bucket/a"))) as node, pytest.raises(ConfigError, match="local folder"):
         node.config()
+
+
+@pytest.mark.parametrize("name", ["etcdctl", "etcdutl", "actcd"])
+def test_under_the_names_of_etcds_programs_no_path_or_prefix_is_refused(name, monkeypatch):
+    monkeypatch.setattr("sys.argv", [f"/usr/bin/{name}"])
+    for kinds, text in (
+        ((Input.WRITTEN_PATH, Input.READ_PATH, Input.DATA_PATH), "backup:daily.db"),
+        ((Input.PREFIX,), "/a/*"),
+    ):
+        for entry in (each for each in entries(*kinds) if each.place.startswith(("snapshot", "make-mirror"))):
+            assert entry.give(text).value == (None if name == "actcd" else text), entry
 
 
 def test_a_command_shows_a_refused_path_without_its_secrets():
