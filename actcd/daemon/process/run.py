@@ -76,6 +76,8 @@ def run(loaded: Loaded, path: str, arguments: Sequence[str]) -> int:
         os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # its lines would bypass the log's format, outputs and limits
     with suppress(RuntimeError, ValueError):  # standard error may be closed
         faulthandler.enable()  # a crash in compiled code would otherwise leave no trace
+    if path:
+        reload_on_hangup(None)
     try:
         serve(loaded, logger, stop, followed_file(path, loaded, arguments))
     except REFUSALS as refused:
@@ -147,8 +149,6 @@ def serve(
     Raises an exception if the start fails; a crash ends the process.
     """
     config, has_file = loaded.config, file is not None and file.path
-    if has_file:
-        reload_on_hangup(None)
     raise_limit(logger)
     limit_table_descriptors()
     lower_merge_priority()
@@ -190,7 +190,7 @@ def serve(
 
 
 def reload_on_hangup(member: RunningMember | SeatProcess | None) -> None:
-    """Let SIGHUP reload the configuration file of *member*, which is None during the start.
+    """Let SIGHUP reload the configuration file of *member*, which is None during the start, and for a stream.
 
     If the signal comes from a closed terminal, it still ends the process.
     """

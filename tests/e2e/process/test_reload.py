@@ -2,10 +2,13 @@
 
 import json
 import signal
+import time
+from contextlib import closing
 
 import pytest
 
-from tests.e2e.harness import CONFIG_FILE_NAME, wait_for
+from tests.e2e.harness import CONFIG_FILE_NAME, Program, actcd, wait_for
+from tests.e2e.process.starts import Typed
 
 pytestmark = pytest.mark.e2e
 
@@ -29,3 +32,14 @@ def test_the_log_level_changes_without_a_restart(make_server):
     server.stop()
     assert '"msg":"stopped"' in server.log_tail()
     assert "starting actcd" not in server.log_path.read_text()
+
+
+def test_a_member_whose_file_is_its_standard_input_ignores_a_hangup(tmp_path):
+    redirecting = Program("actcd", ("sh", "-c", f'exec "$@" < {CONFIG_FILE_NAME}', "sh", *actcd().command))
+    with closing(Typed(redirecting, tmp_path)) as member:
+        member.use({}).words = ["--config-file=/dev/stdin"]
+        member.start()
+        member.process.send_signal(signal.SIGHUP)
+        time.sleep(2)  # for a reload, and its check
+        assert member.is_ready()
+        assert ("reloaded" in member.log_tail(), "the file is empty" in member.log_tail()) == (False, False)
