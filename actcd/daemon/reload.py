@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, final
 from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.actors.runtime.address import Delivery
+from actcd.config.config_warnings import NO_SETTING
 from actcd.config.errors import ConfigError
 from actcd.config.load import load_file
 from actcd.config.reload import reload
@@ -29,6 +30,7 @@ from actcd.daemon.logging.logger import write_notes
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.stamps import module_files, named_files, stamps
 from actcd.daemon.wiring.extension_loader import ExtensionLoadError, are_same, find_extensions, notes_of
+from actcd.inputs.files import is_stream
 from actcd.override import override
 
 if TYPE_CHECKING:
@@ -49,6 +51,8 @@ RECHECK_POLLS: Final = 60
 """The same for the check, which costs a process. It is also the time for a check, whose imports may hang."""
 REFUSAL_CHARACTERS_MAX: Final = 500
 """The longest cause of a refusal that a seat's report quotes. The log has all of it."""
+EMPTIED: Final = "the file has no setting any more: put its content back, or write at least one setting"
+"""A start would succeed, but with defaults. Only the running member knows that the file had settings."""
 
 
 class Check(Protocol):
@@ -96,8 +100,8 @@ class ConfigFile(NamedTuple):
 def followed_file(path: str, loaded: Loaded, arguments: Sequence[str]) -> ConfigFile | None:
     """Import the extensions, and return the member's files; None if none can change. Raises ExtensionLoadError."""
     config = loaded.config
-    if not (Path(path).is_file() if path else config.seats.members or named_files(config)):
-        return None  # a pipe can be read only once
+    if is_stream(path) or not (Path(path).is_file() if path else config.seats.members or named_files(config)):
+        return None  # a stream can be read only once, and not by the checker's process
     working_dir = THIS_MACHINE.working_dir()  # an extension may change it
     machine = THIS_MACHINE._replace(host_name=lambda: config.member.name, working_dir=lambda: working_dir)
     check = partial(FreshCheck, Launch.of_this_process(arguments, path, working_dir))
@@ -233,6 +237,9 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         except (ConfigError, ExtensionLoadError) as refused:
             self._load_fault = without_secrets(str(refused))
             return
+        if NO_SETTING in loaded.notes and NO_SETTING not in file.loaded.notes:
+            self._load_fault = EMPTIED
+            return
         is_news, self._load_fault = is_asked or bool(self._load_fault), ""
         known = (*file.loaded.notes, *notes_of(file.extensions))
         write_notes(self._logger, [note for note in (*loaded.notes, *notes_of(extensions)) if note not in known])
@@ -255,6 +262,7 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
 
     def _conclude(self, fault: str) -> None:
         """Take the result of a check, and log it unless it is known."""
+        fault = EMPTIED if self._load_fault == EMPTIED else fault
         self._start_fault, self._is_checking, self._checked_at = without_secrets(fault), False, self._polls_count
         faults, path = (self._load_fault, self._start_fault), self._file.path
         if faults == self._logged:

@@ -244,7 +244,7 @@ def test_check_config_lists_every_fault(tmp_path: Path) -> None:
         ("auth-token: jwt,priv-key=HERE,sign-method=RS256", "priv-key", False),
         ("log-outputs: [HERE/log]", "does not exist", False),
         ("extensions: [{actor: 'actcd.extensions.archive:ArchiveActor', options: {to: 'gcs://b'}}]", "gs://", False),
-        ("limits: [{prefix: /tenants/*/, keys: 1}]", "no wildcards", False),
+        ("limits: [{prefix: /tenants/*, keys: 1}]", "no wildcards", False),
         ("limits: [{prefix: '/${TEAM}/', keys: 1}]", "variable", False),
         ("initial-root-password-file:", "authentication is off", False),
         ("wal-dir: s3://bucket/wal", "local folder", False),
@@ -256,6 +256,13 @@ def test_check_config_finds_what_prevents_a_start_or_is_misread(tmp_path, line, 
     assert (code, len(lines)) == ((0, 2) if starts else (1, 1))
     assert cause in lines[0]
     assert checked(tmp_path / "actcd.yaml", "--strict").exit_code == 1
+
+
+def test_a_listed_member_without_data_may_learn_from_its_cluster_that_authentication_is_on(tmp_path):
+    text = "name: a\ndata-dir: HERE\ninitial-root-password-file:\nmembers: a=http://a:1,b=http://b:1,c=http://c:1"
+    assert check(tmp_path, text)[0] == 0
+    (tmp_path / "data/member/db").mkdir(parents=True)  # a store that cannot be read, which the member would replace
+    assert check(tmp_path, text)[0] == 0
 
 
 def test_the_file_of_all_members_can_be_checked_on_another_machine(tmp_path):

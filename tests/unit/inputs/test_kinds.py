@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from actcd.inputs.kinds import Input
-from tests.unit.inputs.listed import NEEDED_FILES, entries
+from tests.unit.inputs.listed import NEEDED_FILES, arguments, entries
 
 OWN_READERS = {
     "data": "KEY RANGE_END VALUE PROPOSAL before-delete separator",
@@ -62,7 +62,8 @@ FORMS = [
     ((Input.PREFIX,), "\u00ab/services/", None, "curly quotes"),
     ((Input.PREFIX,), "/services/\u201d", None, "curly quotes"),
     ((Input.PREFIX,), "/services/*", None, "no wildcards"),
-    ((Input.PREFIX,), "/services/*/config", None, "no wildcards"),
+    ((Input.PREFIX,), "/services/web-*", None, "no wildcards"),
+    ((Input.PREFIX,), "/skydns/org/example/*/", None, ""),
     ((Input.PREFIX,), "\u201c/services/\u201d", None, "curly quotes"),
     ((Input.PREFIX,), "/services/\u00a0", None, "space"),
     ((Input.PREFIX,), "/${TEAM}/", None, "variable"),
@@ -98,7 +99,10 @@ def test_paths_and_prefixes(tmp_path, kinds, text, place, refusal):
         found = entry.give(text)
         if refusal:
             assert refusal in found.refusal, entry
-            assert text not in found.refusal, "it may be a secret in place of its path"
+            if place and entry.place in {path for _, path, _ in arguments()}:
+                assert text in found.refusal, "no command has a file with a password"
+            else:
+                assert text not in found.refusal, "it may be a secret in place of its path"
         else:
             assert not found.refusal, entry
             assert Path(found.value).absolute() == meant if place else found.value == text, entry

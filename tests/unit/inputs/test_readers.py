@@ -27,11 +27,12 @@ from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extens
 from actcd.extension import ExtensionActor
 from actcd.extensions.backup import BackupActor
 from actcd.inputs import files, paths
+from actcd.inputs.kinds import Input
 from actcd.inputs.passwords import PASSWORD_BYTES_MAX, BadPassword, read_password
 from actcd.inputs.pasted import LONG_DASHES
 from actcd.testing.seed import read_data
 from tests.unit.cli.command_tree import walk
-from tests.unit.inputs.listed import loaded
+from tests.unit.inputs.listed import entries, loaded
 
 
 @pytest.fixture(autouse=True)
@@ -265,6 +266,34 @@ def test_a_node_refuses_a_variable_in_its_paths_but_not_in_the_working_directory
             node.start()
     with closing(Node("~/data")) as node, pytest.raises(StartError, match="write the whole path"):
         node.start()
+
+
+def test_a_node_takes_a_path_object_as_it_is_unless_it_is_a_url(tmp_path):
+    """Pathlib drops the `./` that forces a text."""
+    backups = {"actor": BackupActor, "options": {"folder": Path("./a:b/$c")}}
+    for given, meant in (("./w$x/e", "w$x/e"), (tmp_path / "w$x/e", "w$x/e"), ("~/w$x", "home/w$x")):
+        with closing(Node(Path(given), settings={"wal-dir": Path("./${WAL}")}, extensions=[backups])) as node:
+            config = node.config()
+        assert [*map(Path, config.member[1:3])] == [tmp_path / meant, tmp_path / "${WAL}"]
+        assert find_extensions(config.own.extensions)[0].options.folder == f"{tmp_path}/a:b/$c"
+    with closing(Node(Path("s3://bucket/a"))) as node, pytest.raises(ConfigError, match="local folder"):
+        node.config()
+
+
+@pytest.mark.parametrize("name", ["etcdctl", "etcdutl", "actcd"])
+def test_under_the_names_of_etcds_programs_no_path_or_prefix_is_refused(name, monkeypatch):
+    monkeypatch.setattr("sys.argv", [f"/usr/bin/{name}"])
+    for kinds, text in (
+        ((Input.WRITTEN_PATH, Input.READ_PATH, Input.DATA_PATH), "backup:daily.db"),
+        ((Input.PREFIX,), "/a/*"),
+    ):
+        for entry in (each for each in entries(*kinds) if each.place.startswith(("snapshot", "make-mirror"))):
+            assert entry.give(text).value == (None if name == "actcd" else text), entry
+
+
+def test_a_command_shows_a_refused_path_without_its_secrets():
+    with pytest.raises(BadArguments, match=r" https://<redacted>@host/a\.db: a URL"):
+        read(TOOLS["snapshot"], ["save", "https://joe:hunter2@host/a.db"])
 
 
 def test_a_flag_with_a_long_dash_is_refused_by_every_command():
