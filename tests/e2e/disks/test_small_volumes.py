@@ -75,10 +75,10 @@ def test_long_keys_that_fill_the_disk_are_warned_of_before_a_write_is_refused(tm
                 shape.write(client, range(count, count := count + 1000))
                 time.sleep(0.1)  # the free space is measured on each tick
             assert server.metric("actcd_disk_missing_bytes") > 0
-            shape.write(client, range(count, 3 * count // 2))
+            shape.write(client, range(count, 11 * count // 10))
             assert events(server) == ["disk-filling"]
             with pytest.raises(NoSpace):
-                shape.write(client, range(3 * count // 2, shape.count_in(128 * MIB)))
+                shape.write(client, range(11 * count // 10, shape.count_in(128 * MIB)))
         assert events(server) == ["disk-filling", "disk-nearly-full"]
         full_stores.expect_no_alarm([server])
 
