@@ -9,7 +9,7 @@ from typing import Final
 from actcd.config.config_warnings import nearest
 from actcd.config.errors import BadValue
 from actcd.core.usage.limits import ADDRESS, PREFIX, USER, Limit
-from actcd.inputs.pasted import prefix_fault
+from actcd.inputs.pasted import meant_prefix, prefix_fault
 
 LIMITS_MAX: Final = 1000
 REPORT_ONLY: Final = "report-only"
@@ -92,7 +92,7 @@ def _subject(kind: str, value: object) -> bytes:
         if kind == ADDRESS:
             network = _network(value.strip())
             value = str(network.network_address if network.num_addresses == 1 else network)
-        return value.encode()
+        return meant_prefix(value).encode()
     except ValueError:
         expected = "an IP address without a port, or a network such as 10.1.0.0/16" if kind == ADDRESS else "UTF-8"
         raise BadValue(f"{kind} must be {expected}, not {value!r}", (kind,)) from None

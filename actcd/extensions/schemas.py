@@ -64,7 +64,7 @@ class SchemaActor(ExtensionActor):
     def _checker(self) -> Checker:
         return Checker(self.node.options.content, self.node.options.format)
 
-    @guard(lambda options: options.prefix)
+    @guard(lambda options: options.prefix.encode("utf-8", "surrogateescape"))  # it is checked already
     def check(self, write: Write) -> None:
         options: SchemaOptions = self.node.options
         if write.is_delete or write.keeps_value:

@@ -10,7 +10,7 @@ import math
 from enum import Enum
 from typing import Any, Final
 
-from actcd.inputs.pasted import prefix_fault
+from actcd.inputs.pasted import meant_prefix, prefix_fault
 from actcd.inputs.paths import exists, has_files, path_fault, read_path
 
 
@@ -55,7 +55,7 @@ def read_input(kind: Input, value: Any, working_dir: str = "") -> Any:
             if fault and is_in_use is not None and is_in_use(meant):
                 fault = ""
         case Input.PREFIX:
-            fault = prefix_fault(value)
+            meant, fault = meant_prefix(value), prefix_fault(value)
         case Input.DURATION if isinstance(value, float) and not math.isfinite(value):
             fault = "it is not a finite number; write the seconds"
     if fault:

@@ -6,6 +6,7 @@ import re
 from typing import Final
 
 _CURLY_QUOTES: Final = "\u201c\u201d\u201e\u2018\u2019\u201a\u00ab\u00bb\u2039\u203a"
+_REAL_STAR: Final = r"\*"
 LONG_DASHES: Final = "\u2010\u2011\u2012\u2013\u2014\u2015\u2212\ufe58\ufe63\uff0d"
 _INVISIBLE: Final = "\u200b\u200e\u200f\u2060\ufeff"
 
@@ -22,10 +23,14 @@ def has_curly_quotes(text: str) -> bool:
     return text != text.strip(_CURLY_QUOTES)
 
 
+def meant_prefix(prefix: str) -> str:
+    return prefix.replace(_REAL_STAR, "*")
+
+
 def prefix_fault(prefix: str) -> str:
     """Return why *prefix* would match none of the keys that were meant; empty if there is no sign of that."""
-    if prefix.endswith("*"):  # elsewhere it may be a name, as in SkyDNS
-        return "there are no wildcards, so * would match only itself; end the text before it"
+    if "*" in prefix.replace(_REAL_STAR, ""):
+        return f"there are no wildcards; end the text before the *, or write a real one as {_REAL_STAR}"
     if prefix.strip(" ") != prefix.strip():
         return "it begins or ends with a line end or an unusual space; remove that"
     if has_placeholder(re.sub(r"\$(?=\w)", "", prefix)):  # $SYS/ is a usual prefix

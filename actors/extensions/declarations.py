@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 from actcd.actors.extensions.checks import check_blocking
-from actcd.inputs.pasted import prefix_fault
+from actcd.inputs.pasted import meant_prefix, prefix_fault
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -208,4 +208,7 @@ def _prefixes(name: str, given: Any) -> list[bytes]:
     for each in prefixes:
         if isinstance(each, str) and (fault := prefix_fault(each)):
             raise DeclarationError(f"the guard {name} would miss its keys: {fault}")
-    return [each.encode("utf-8", "surrogateescape") if isinstance(each, str) else bytes(each) for each in prefixes]
+    return [
+        meant_prefix(each).encode("utf-8", "surrogateescape") if isinstance(each, str) else bytes(each)
+        for each in prefixes
+    ]

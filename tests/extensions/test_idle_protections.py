@@ -8,9 +8,11 @@ import pytest
 from actcd.actors.extensions.declarations import DeclarationError, read_declarations
 from actcd.actors.extensions.options import OptionsError, copy_of, read_options
 from actcd.config.errors import ConfigError
+from actcd.config.limits import read_limits
 from actcd.config.load import SystemInfo, load_file
 from actcd.extension import ExtensionActor, guard
 from actcd.extensions.archive import ArchiveOptions
+from actcd.extensions.schemas import SchemaActor, SchemaOptions
 from actcd.extensions.webhook import WebhookOptions
 from tests.support.pki import Authority
 
@@ -45,6 +47,13 @@ def test_a_prefix_that_would_miss_its_keys_is_refused_except_in_bytes(prefix):
     with pytest.raises(DeclarationError, match="the guard check would miss its keys"):
         prefixes_of(guarding(guard(["/b/", prefix])))
     assert prefixes_of(guarding(guard(["", "$SYS/", prefix.encode()]))) == [b"", b"$SYS/", prefix.encode()]
+
+
+def test_a_real_star_is_written_with_a_backslash():
+    typed, meant = r"/skydns/\*/", b"/skydns/*/"
+    options = read_options(SchemaOptions, {"prefix": typed, "schema": {"type": "object"}})
+    assert prefixes_of(guarding(guard(typed))) == [read_declarations(SchemaActor, options).guards[0][0]] == [meant]
+    assert [limit.subject for limit in read_limits([{"prefix": typed, "keys": 1}])] == [meant]
 
 
 def test_a_hidden_guard_is_refused_also_in_a_base_class_and_over_an_inherited_one():

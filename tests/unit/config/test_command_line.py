@@ -244,7 +244,7 @@ def test_check_config_lists_every_fault(tmp_path: Path) -> None:
         ("auth-token: jwt,priv-key=HERE,sign-method=RS256", "priv-key", False),
         ("log-outputs: [HERE/log]", "does not exist", False),
         ("extensions: [{actor: 'actcd.extensions.archive:ArchiveActor', options: {to: 'gcs://b'}}]", "gs://", False),
-        ("limits: [{prefix: /tenants/*, keys: 1}]", "no wildcards", False),
+        ("limits: [{prefix: /tenants/*/, keys: 1}]", "no wildcards", False),
         ("limits: [{prefix: '/${TEAM}/', keys: 1}]", "variable", False),
         ("initial-root-password-file:", "authentication is off", False),
         ("wal-dir: s3://bucket/wal", "local folder", False),
