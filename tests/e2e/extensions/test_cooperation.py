@@ -229,7 +229,7 @@ def test_a_program_passes_paths_dataclasses_and_local_classes(tmp_path):
         assert node.extension("Typed").proxy().given.get() == (tmp_path, 3)
     for wrong, error, text in (
         ({}, StartError, "the option folder is missing"),
-        ({"folder": tmp_path, "size": "3"}, StartError, "size must be a whole number"),
+        ({"folder": tmp_path, "size": "three"}, StartError, "size must be a whole number"),
         ({"folder": threading.Event()}, ConfigError, "Event is no setting: pass texts"),
     ):
         with pytest.raises(error, match=text), Node(extensions=[{"actor": Typed, "options": wrong}]):

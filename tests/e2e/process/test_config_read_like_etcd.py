@@ -18,7 +18,7 @@ from actcd.cli.commands.arguments import Refused, parse
 from actcd.config.effective import effective_config
 from actcd.config.file import read_file
 from actcd.config.load import SystemInfo
-from tests.e2e.config_table import FILES, FLAGS
+from tests.e2e.config_table import FILES, FLAGS, REFUSED
 from tests.e2e.releases import missing, tool
 
 pytestmark = pytest.mark.e2e
@@ -36,6 +36,11 @@ COMPARED = (
 )
 """Settings that etcd logs at its start."""
 START_TIMEOUT_S = 20.0
+OUR_OWN = {
+    "---\n": REFUSED,  # a failed template would start an open member without its data
+    "quota-backend-bytes: '5'": {"quota-backend-bytes": 5},  # as templates write numbers
+}
+"""Files that actcd reads differently on purpose."""
 
 
 def has_own_network() -> bool:
@@ -85,7 +90,7 @@ DEFAULTS = read_by_us([])
 def test_a_file_has_the_settings_that_etcd_reads(text: str, tmp_path: Path) -> None:
     """Every form that etcd accepts is accepted with the same result, and every other form is refused."""
     (tmp_path / "etcd.yaml").write_bytes(text.encode())
-    assert changes(read_by_us(["--config-file", str(tmp_path / "etcd.yaml")]), DEFAULTS) == FILES[text]
+    assert changes(read_by_us(["--config-file", str(tmp_path / "etcd.yaml")]), DEFAULTS) == (FILES | OUR_OWN)[text]
 
 
 @pytest.mark.parametrize(
