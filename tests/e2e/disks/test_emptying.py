@@ -81,6 +81,13 @@ class Volume:
         found = self.call(lambda client: {kv.key: kv.text for kv in client.range(prefix="") if kv.key != "~last"})
         assert found == KEPT
 
+    def expect_room(self, shape, count):
+        """More than *count* keys fit. Puts wait only for a few seconds, which a removal after a kill can outlast."""
+        end_s, filled = time.monotonic() + PATIENCE_S, 0
+        while (filled := self.fill(shape, filled)) <= count:
+            assert time.monotonic() < end_s, self.server.log_tail()
+            time.sleep(0.1)
+
 
 def put_kept(client):
     for key, value in KEPT.items():
@@ -146,7 +153,7 @@ def test_a_full_volume_is_emptied_without_more_space(seed, tmp_path):
             time.sleep(ttl_s - 1)
         volume.with_kills(lambda: end(volume))
         volume.expect_recovery()
-        assert volume.fill(shape._replace(is_leased=False)) > count // 3
+        volume.expect_room(shape._replace(is_leased=False), count // 3)
 
 
 @pytest.mark.upgrade
