@@ -181,8 +181,9 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         if entries_bytes != self._log_space_reported or 0 < entries_bytes < BOUNDLESS_BYTES:
             self._log_space_reported = entries_bytes
             self._raft.tell(LogSpaceUpdate(entries_bytes))
-        now = DiskSpaceUpdate(space.growth_bytes, space.deletion_bytes, space.is_waiting)
-        if not entries_bytes:
+        if entries_bytes:
+            now = DiskSpaceUpdate(space.growth_bytes, space.deletion_bytes, space.is_waiting)
+        else:
             now = DiskSpaceUpdate(0, 0)
         if now != self._reported or 0 < now.growth_bytes < BOUNDLESS_BYTES:
             self._report(now, min(free_bytes, log_free_bytes))

@@ -84,7 +84,12 @@ class BackgroundCompaction:
         self._logger = logger
         self._waited_for: list[RequestId] = []
         """Requests that wait until the revisions are removed from the store's files."""
-        self._is_running = self._is_pausing = self.is_hurried = False
+        self._is_running = False
+        """Whether a batch is running."""
+        self._is_pausing = False
+        """Whether a call of end_pause is scheduled."""
+        self.is_hurried = False
+        """Whether the running removal makes no pauses, because its space is needed."""
         self._unhashed: deque[tuple[View, ScheduledCompaction, CompactionHashes]] = deque(maxlen=HASHES_WAITING_MAX)
         self._is_hashing = False
         self._owed_count = self._puts_count = self._scanned_count = 0
@@ -178,7 +183,8 @@ class BackgroundCompaction:
             return  # resume() is called when that ends
         self._writer.applied()
         is_done = not store.compaction.running
-        self.is_hurried &= not is_done
+        if is_done:
+            self.is_hurried = False
         if self._metrics.compaction_began_s is not None:
             now_s = self._clock.monotonic_s()
             if is_done:

@@ -96,7 +96,8 @@ class StoreMaintenance:
         if asked.is_scarce:
             self._file_sizes = measure_files(backend)
         self.excess_bytes = asked.excess_bytes
-        (files_bytes, in_use_bytes), emptying_bytes = self._file_sizes, applier.store.emptying_bytes()
+        files_bytes, in_use_bytes = self._file_sizes
+        emptying_bytes = applier.store.emptying_bytes()
         update = StoreSizeUpdate(
             data_bytes=applier.data_bytes,
             files_bytes=files_bytes,
