@@ -85,8 +85,15 @@ def _requests(documents: Sequence[yaml.Node]) -> Iterator[Request]:
         for inner, given in pairs_of(value) if is_section else [(name, value)]:
             if not inner.value.startswith("x-"):
                 items = given.value if isinstance(given, yaml.SequenceNode) else [given]
-                text = ",".join(it.value if isinstance(it.value, str) else "..." * bool(it.value) for it in items)
+                text = ",".join(map(_text_of, items))
                 yield Request(f"{key}.{inner.value}" if is_section else inner.value, text, inner.start_mark.line + 1)
+
+
+def _text_of(node: yaml.Node) -> str:
+    """Return the text of a scalar, or dots for a collection that is not empty."""
+    if isinstance(node.value, str):
+        return node.value
+    return "..." if node.value else ""
 
 
 def with_lines(faults: tuple[Fault, ...], text: str) -> tuple[Fault, ...]:

@@ -50,9 +50,8 @@ def read_input(kind: Input, value: Any, working_dir: str = "") -> Any:
     match kind:
         case _ if kind in PATHS:
             meant = read_path(value, working_dir, is_written=kind is not Input.READ_PATH)
-            is_in_use = {Input.READ_PATH: exists, Input.DATA_PATH: has_files}.get(kind)
             fault = path_fault(value, working_dir)
-            if fault and is_in_use is not None and is_in_use(meant):
+            if fault and _is_in_use(kind, meant):
                 fault = ""
         case Input.PREFIX:
             meant, fault = meant_prefix(value), prefix_fault(value)
@@ -61,3 +60,9 @@ def read_input(kind: Input, value: Any, working_dir: str = "") -> Any:
     if fault:
         raise BadInput(fault)
     return meant
+
+
+def _is_in_use(kind: Input, path: str) -> bool:
+    if kind is Input.READ_PATH:
+        return exists(path)
+    return kind is Input.DATA_PATH and has_files(path)
