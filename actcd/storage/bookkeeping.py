@@ -42,8 +42,8 @@ class Bookkeeping:
         """Return the size of the files as a multiple of their limit."""
         return sum(map(_size_bytes, self._paths)) / self._size_bytes_max
 
-    def is_attempt_due(self) -> bool:
-        return monotonic() >= self._next_attempt_s and self.fullness() >= 1
+    def may_attempt(self) -> bool:
+        return monotonic() >= self._next_attempt_s
 
     def postpone_if_slow(self, sync_s: float) -> bool:
         """Return whether the due attempt is left out, because a sync has just taken *sync_s*."""
@@ -54,7 +54,7 @@ class Bookkeeping:
 
     def begin_attempt(self) -> float:
         """Return for how many seconds the attempt may wait."""
-        wait_s = WAIT_S * min(self.fullness(), _WAITS_MAX)
+        wait_s = WAIT_S * min(max(self.fullness(), 1), _WAITS_MAX)
         self._next_attempt_s = monotonic() + _PAUSE_FACTOR * wait_s
         return wait_s
 

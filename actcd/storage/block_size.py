@@ -1,0 +1,21 @@
+"""Chooses the size of the blocks in LevelDB's tables. A table can be read whatever the size of its blocks.
+
+A lookup that misses the cache reads and verifies a whole block, so short keys are fastest in small blocks. But each
+block begins with a whole key, and has another in the table's index, which stays in memory. So long keys need large ones.
+"""
+
+from typing import Final
+
+BLOCK_BYTES_MIN: Final = 2 << 10
+BLOCK_BYTES_MAX: Final = 64 << 10
+KEYS_PER_BLOCK: Final = 8
+KEYS_BYTES_MIN: Final = 4 << 20
+"""Fewer keys take little space in any block, and say little about the later ones."""
+
+
+def suitable_block_bytes(current_bytes: int, keys_count: int, keys_bytes: int) -> int:
+    """Return the size for these live keys. A change reopens LevelDB, so it needs a factor of two."""
+    if keys_bytes < KEYS_BYTES_MIN:
+        return current_bytes
+    best_bytes = min(max(KEYS_PER_BLOCK * keys_bytes // keys_count, BLOCK_BYTES_MIN), BLOCK_BYTES_MAX)
+    return current_bytes if current_bytes // 2 < best_bytes < 2 * current_bytes else best_bytes
