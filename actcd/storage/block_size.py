@@ -1,7 +1,8 @@
 """Chooses the size of the blocks in LevelDB's tables. A table can be read whatever the size of its blocks.
 
 A lookup that misses the cache reads and verifies a whole block, so short keys are fastest in small blocks. But each
-block begins with a whole key, and has another in the table's index, which stays in memory. So long keys need large ones.
+block begins with a whole key, and has another in the table's index, which stays in memory. So long keys need
+large ones.
 """
 
 from typing import Final

@@ -19,7 +19,7 @@ from actcd.archive.writing.jobs import maintain
 from actcd.cli.cluster import asking
 from actcd.daemon import server
 from actcd.files import filesystem
-from actcd.storage import bookkeeping, leveldb_batch, leveldb_writer, merge_plan
+from actcd.storage import bookkeeping, leveldb_batch, leveldb_batch_writer, merge_plan
 from actcd.wal.segment import SEGMENT_SIZE_BYTES
 from tests.e2e import forked
 
@@ -32,7 +32,7 @@ def run(arguments, environment, log, errors):
     filesystem.preallocate = lambda file, size: preallocate(file, SEGMENT_BYTES if size == SEGMENT_SIZE_BYTES else size)
     maintain.ROUND_S, asking.ROUNDS_APART_S, bookkeeping.SYNC_S_MAX = 0.25, 0.05, 60.0
     upkeep.merges = lambda timeline, now_ms: merges(timeline, now_ms + 3 * upkeep.MINUTE_MS)
-    leveldb_batch.PIECE_BYTES = leveldb_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 4000
+    leveldb_batch.PIECE_BYTES = leveldb_batch_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 4000
     renewal = Path(environment["SWEEP_RENEWAL"])
     bookkeeping.Bookkeeping.fullness = lambda _: float(renewal.exists())
     bookkeeping.Bookkeeping.begin_attempt = lambda self: (begin(self), renewal.unlink(missing_ok=True))[0]

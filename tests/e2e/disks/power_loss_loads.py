@@ -13,7 +13,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.rebuild import rebuild_in_place
 from actcd.files import piecewise_delete
 from actcd.net.ports import reserve_port
-from actcd.storage import leveldb, leveldb_batch, leveldb_opening, leveldb_repair, leveldb_writer, merge_plan
+from actcd.storage import leveldb, leveldb_batch, leveldb_batch_writer, leveldb_opening, leveldb_repair, merge_plan
 from actcd.storage.records import cleaning, log, segment
 from tests.support.power_loss import promise
 
@@ -98,7 +98,7 @@ def each_upkeep(folder):
 
 def pieces(folder):
     """Write batches in pieces with merges between them, and derive the rows again as the start after a crash does."""
-    leveldb_batch.PIECE_BYTES = leveldb_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 1000
+    leveldb_batch.PIECE_BYTES = leveldb_batch_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 1000
     small = SmallStore(folder, 20_000)
     small.store.backend.collect_garbage(1.0)
     for index in range(1, 13):

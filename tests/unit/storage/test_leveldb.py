@@ -150,7 +150,7 @@ def test_a_log_that_grows_slowly_is_kept_short(tmp_path, monkeypatch, step_bytes
 
 def test_a_large_batch_is_kept_apart_from_the_rows_that_open_views_read(tmp_path, monkeypatch):
     """In the same table in memory, each search of such a view could step over all of its rows."""
-    monkeypatch.setattr("actcd.storage.leveldb_writer.LARGE_BATCH_BYTES", 1000)
+    monkeypatch.setattr("actcd.storage.leveldb_batch_writer.LARGE_BATCH_BYTES", 1000)
     backend = open_leveldb(tmp_path / "db", durable=False)
     backend.write([(b"ka", bytes(2000))])
     snapshot = backend.snapshot()

@@ -17,7 +17,8 @@ from actcd.core.steps import finish
 from actcd.files.errors import finds_space
 from actcd.storage import leveldb, leveldb_opening, leveldb_writer, plyvel
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.leveldb_writer import LevelDbWriter, disk_full
+from actcd.storage.leveldb_batch_writer import BatchWriter
+from actcd.storage.leveldb_writer import disk_full
 from actcd.storage.schema import StorageError
 
 MIB = 1 << 20
@@ -101,14 +102,14 @@ def expect_deleted(backend):
 
 def before_piece(monkeypatch, number, action):
     """Call *action* before the write with this *number*. The head of a batch has the number 0."""
-    write, numbers = LevelDbWriter._write_piece, iter(range(1000))
+    write, numbers = BatchWriter._write_piece, iter(range(1000))
 
     def counted(self, piece):
         if next(numbers) == number:
             action()
         write(self, piece)
 
-    monkeypatch.setattr(LevelDbWriter, "_write_piece", counted)
+    monkeypatch.setattr(BatchWriter, "_write_piece", counted)
 
 
 def test_with_enough_space_a_batch_is_one_write(store, monkeypatch):
@@ -119,6 +120,9 @@ def test_with_enough_space_a_batch_is_one_write(store, monkeypatch):
 
 
 def test_near_the_quota_a_large_deletion_frees_its_rows_while_it_is_written(store, volume):
+    store.backend.fit_to_keys(2 * len(KEYS), 2 * KEYS_BYTES)
+    store.backend.prepare_renewal()
+    store.backend.renew()
     store.backend.collect_garbage(0.9)
     before_bytes = volume.used_bytes()
     deletion(store).write()
@@ -196,7 +200,7 @@ def compact(store):
 
 
 def collected_bytes(backend, fullness, *, lacks_space=False):
-    for _ in range(8):
+    for _ in range(16):
         backend.collect_garbage(fullness, lacks_space=lacks_space)
     return backend.files_bytes()
 
