@@ -142,7 +142,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 "the disk has too little free space for a return by snapshot",
                 missing_bytes=self._space_warning.missing_bytes,
                 files_bytes=self._store.files_bytes,
-                advice="enlarge the disk or remove other files from it, or delete keys and compact",
+                advice="delete keys and compact, or provide the missing space",
             )
 
     def _measure(self, *, is_scarce: bool) -> None:

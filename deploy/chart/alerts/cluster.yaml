@@ -55,7 +55,7 @@ groups:
     for: 10m
     labels: {severity: warning}
     annotations:
-      summary: "The volume of {{ $labels.instance }} lacks {{ $value | humanize }}B for that member's return by snapshot. Enlarge it."
+      summary: "The volume of {{ $labels.instance }} lacks {{ $value | humanize }}B for that member's return by snapshot."
   - alert: ActcdDiskFull
     expr: actcd_disk_refuses_growth{job="actcd"} > 0
     for: 1m
