@@ -21,8 +21,9 @@ if TYPE_CHECKING:
     from actcd.core.types import LeaseId, Term
 
 NAMED_MAX: Final = 5
-REVOKING_BYTES_MAX = 32 << 20
-"""No further lease is revoked while the proposed revocations will stage this much, which takes about half a second."""
+REVOKING_BYTES_MAX = 4 << 20
+"""No further lease is revoked while the proposed revocations will stage this much. That takes less than a tick with
+short keys, and half a second among millions of long ones."""
 SMALL_BYTES_MAX = 1 << 20
 """A larger revocation also waits while the store is far behind with its writes. A smaller one may release a lock."""
 _ROWS_PER_KEY: Final = 5

@@ -31,7 +31,7 @@ def test_further_leases_wait_until_the_proposed_revocations_are_applied(monkeypa
         leases.pass_time(by_s)
         assert leases.revoked() == first
     leases.dispatcher.tell(leases.actor, Revoked(first))
-    leases.pass_time(EXPIRY_CHECK_S)
+    leases.pass_time(EXPIRY_CHECK_S / 5)  # the next tick
     assert leases.revoked() == [*first, len(first) + 1]
 
 
@@ -63,3 +63,11 @@ def test_a_late_answer_revokes_no_lease_that_may_live_again(meanwhile):
     leases.dispatcher.tell(leases.actor, *meanwhile)
     leases.answer()
     assert leases.revoked() == []
+
+
+@pytest.mark.parametrize("count", [expiry.NAMED_MAX, expiry.NAMED_MAX + 1])
+def test_the_log_counts_all_expired_leases_and_names_the_first(count):
+    leases = expiring(*[1] * count)
+    leases.pass_time(20)
+    [line] = [each for each in leases.dispatcher.log.entries if each["event"] == "leases expired"]
+    assert (line["count"], [each["key"] for each in line["leases"]]) == (count, ["10", "20", "30", "40", "50"])

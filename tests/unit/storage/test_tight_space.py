@@ -226,6 +226,27 @@ def test_without_space_for_writes_nothing_is_left_for_a_defragmentation(store):
 
 
 @pytest.mark.parametrize(
+    ("garbage_bytes", "live_bytes", "lacks_space", "is_freed"),
+    [
+        (MIB - 1000, MIB, False, False),
+        (MIB, MIB, False, True),
+        (MIB, 8 * MIB, False, True),
+        (MIB, 10 * MIB, False, False),
+        (MIB, 10 * MIB, True, True),
+    ],
+)
+def test_the_last_record_file_is_cleaned_for_a_megabyte_and_a_tenth(
+    volume, garbage_bytes, live_bytes, lacks_space, is_freed
+):
+    with closing(open_leveldb(volume.folder, durable=False)) as backend:
+        store = Store.open(backend)
+        for size_bytes in (garbage_bytes, live_bytes):
+            put(store, [b"key"], bytes(size_bytes))
+        compact(store)
+        assert (collected_bytes(backend, 1.0, lacks_space=lacks_space) < live_bytes + MIB // 2) == is_freed
+
+
+@pytest.mark.parametrize(
     ("has_garbage", "free_mib", "is_dropped"),
     [(True, 10, True), (True, 100, False), (False, 10, False)],
     ids=["garbage", "room to merge", "no garbage"],
