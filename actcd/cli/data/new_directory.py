@@ -2,8 +2,8 @@
 
 The data directory, its folder `member` and the log's folder may be mount points, which no rename can move or cross. So
 a restore keeps unfinished work (files/unfinished.py) inside the data directory, or inside `member` if that exists. It
-builds the store there, and writes the log in place. Its last step moves the store. Until then, a start refuses the
-directory, and a repetition removes the remains.
+builds the store there, writes the log in place, and opens both on trial. Its last step moves the store. Until then, a
+start refuses the directory, and a repetition removes the remains.
 """
 
 from __future__ import annotations
@@ -12,9 +12,11 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.cli.data.owners import give_to_owner
+from actcd.cli.data.trial_start import start_on_trial
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.types import Index, Term
 from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE, RESTORE_WORK, has_unfinished_restore, restore_work_in
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.restored_revision import RESTORED_REVISION
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import DISK, exists, files_in
@@ -45,10 +47,10 @@ class NewDirectory(NamedTuple):
 
     @contextmanager
     def building(self) -> Iterator[Path]:
-        """Provide a folder in which the caller creates the store `db`, and move that into place afterwards.
+        """Provide a folder in which the caller creates the store `db`. Move that into place if a member can start on it.
 
         After an error, nothing is left behind. If root runs this, the files get the owner of the data directory, or of
-        the folder in which that is created. Raises RestoreError and OSError.
+        the folder in which that is created. Raises RestoreError, StorageError, WalError and OSError.
         """
         self._expect_empty()
         member, model = self.snap.parent, model_for(self.data_dir)
@@ -67,6 +69,7 @@ class NewDirectory(NamedTuple):
                     self._make_folder(folder, model, undo)
                 undo.callback(self._remove_files)
                 yield work
+                self._expect_start(work / "db")
                 if model is not None:
                     give_to_owner(model, member, self.wal_dir, work)
                 (work / "db").rename(member / "db")
@@ -74,6 +77,12 @@ class NewDirectory(NamedTuple):
                 sync_path(member)
                 undo.pop_all()
             undo_folders.pop_all()
+
+    def _expect_start(self, store: Path) -> None:
+        try:
+            start_on_trial(self.data_dir, self.wal_dir, store)
+        except BootstrapError as error:
+            raise RestoreError(f"nothing was restored, because a member cannot start on this data: {error}") from error
 
     def _make_folder(self, folder: Path, model: Path | None, undo: ExitStack) -> None:
         missing = [each for each in (*reversed(folder.absolute().parents), folder) if not exists(each)]

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 from google.protobuf.message import DecodeError
 from google.protobuf.unknown_fields import UnknownFieldSet
 
-from actcd.cli.data.convert import KEPT_BBOLT, member_log, to_actcd, to_etcd
+from actcd.cli.data.convert import KEPT_BBOLT, to_actcd, to_etcd
+from actcd.cli.data.member_log import member_log
 from actcd.cli.data.store_size import put_size
 from actcd.cli.tools.commands import BadArguments, Command, Option, choice_option, switch, text_option
 from actcd.cli.tools.offline import (
@@ -35,7 +36,7 @@ from actcd.core.membership.version import MalformedVersion, Version
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.messages import EntryType
-from actcd.core.version import STORAGE_VERSION
+from actcd.core.version import CLUSTER_VERSION, STORAGE_VERSION
 from actcd.inputs.kinds import Input
 from actcd.wal.errors import WalCorrupt
 
@@ -98,6 +99,8 @@ def _convert(given: Invocation) -> None:
         f"{made.last_index}"
     )
     put_size(made.size)
+    if made.newer_version:
+        sys.stderr.write(f"note: the data had version {made.newer_version}, and now has {CLUSTER_VERSION}\n")
     if made.kept_version:
         release = made.kept_version.rpartition(".")[0]
         sys.stderr.write(

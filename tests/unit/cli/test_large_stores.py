@@ -56,7 +56,7 @@ def low_limit(many_files):
         ("snapshot save new --data-dir ours", "copied written hashed"),
         ("snapshot save new --data-dir ours --without-log", "copied written hashed"),
         ("archive restore archive --data-dir new", "checked read written hashed imported"),
-        ("migrate --to etcd --data-dir ours", "written"),
+        ("migrate --to etcd --data-dir ours", "written checked"),
         ("migrate --to actcd --data-dir etcds", "imported"),
         ("hashkv ours", "hashed"),
         ("hashkv snapshot", "hashed imported"),

@@ -288,7 +288,7 @@ def member(tmp_path: Path) -> Path:
         InternalRaftRequest(put=PutRequest(key=b"ke\ny", value=b"hush")),
         InternalRaftRequest(auth_user_add=AuthUserAddRequest(name="u", password="hush", hashedPassword="hush")),
     ]
-    wal = WriteAheadLog.create(data_dir / "member" / "wal", PosixFileSystem(), Metadata(NO_NODE, 7))
+    wal = WriteAheadLog.create(data_dir / "member" / "wal", PosixFileSystem(), Metadata(1, 7))
     entries = [
         Entry(Term(1), Index(number), EntryType.NORMAL, request.SerializeToString())
         for number, request in enumerate(requests, 1)

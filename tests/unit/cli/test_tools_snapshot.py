@@ -271,11 +271,14 @@ def test_missing_files_are_named(tmp_path: Path, capsys: pytest.CaptureFixture[s
 
 def test_a_running_restore_is_not_disturbed_by_a_second_one(snapshot, tmp_path, capsys):
     data = tmp_path / "data"
+    assert run(["restore", str(snapshot), f"--data-dir={tmp_path / 'model'}"]) == 0
     with NewDirectory(data, data / "member/wal", None).building() as work:
-        (work / "db").mkdir()
+        (tmp_path / "model/member/db").rename(work / "db")
+        for name in ("snap", "wal"):
+            (tmp_path / "model/member" / name).replace(data / "member" / name)
         assert run(["restore", str(snapshot), f"--data-dir={data}"]) == EXIT_FAILED
     assert "another restore" in capsys.readouterr().err
-    assert sorted(path.name for path in data.rglob("*")) == ["db", "member", "snap", "wal"]
+    assert sorted(path.name for path in data.glob("*/*")) == ["db", "snap", "wal"]
 
 
 def test_a_restore_writes_nothing_beside_an_existing_member_folder(snapshot, tmp_path):
@@ -400,7 +403,7 @@ def test_a_request_of_the_v2_api_is_not_taken_for_a_cluster_version(stopped):
     [
         ("actcd", Bucket.MEMBERS, b"1", "invalid member"),
         ("etcd", Bucket.MEMBERS, b"1", "invalid member"),
-        ("actcd", Bucket.CLUSTER, b"clusterVersion", "its cluster version is odd"),
+        ("actcd", Bucket.CLUSTER, b"clusterVersion", "its version is odd"),
     ],
 )
 def test_invalid_data_is_not_migrated(stopped, capsys, target, bucket, key, text):
@@ -448,11 +451,22 @@ def test_the_outdated_hash_of_a_snapshot_that_etcd_has_used_as_its_store_is_igno
     assert migrate(stopped, "actcd") == 0
 
 
-def test_defrag_asks_for_a_log_that_was_moved_out_of_its_folder(stopped, tmp_path, capsys):
-    """The log may also be lost, and the store is then the only copy of the data."""
-    wal, defrag = stopped / "member" / "wal", programs.TOOLS["defrag"]
-    moved = wal.rename(tmp_path / "moved")
-    wal.mkdir()
-    assert programs.run(defrag, [f"--data-dir={stopped}"]) == EXIT_FAILED
-    assert "set --wal-dir" in capsys.readouterr().err
-    assert programs.run(defrag, [f"--data-dir={stopped}", f"--wal-dir={moved}"]) == 0
+@pytest.mark.parametrize("words", [["defrag"], ["migrate", "--target-version=3.6"]])
+@pytest.mark.parametrize("program_name", ["actcd", "etcdutl"])
+@pytest.mark.parametrize("has_folder", [False, True])
+def test_a_store_is_not_changed_without_its_log(stopped, monkeypatch, capsys, words, program_name, has_folder):
+    """The log may also be lost, and the store is then the only copy of the data. etcdutl has no flag for the log."""
+    monkeypatch.setattr("sys.argv", [f"/usr/bin/{program_name}"])
+    wal, tool = stopped / "member" / "wal", programs.TOOLS[words[0]]
+    moved, flags = wal.rename(stopped.with_name("moved")), [f"--data-dir={stopped}", *words[1:]]
+    if has_folder:
+        wal.mkdir()
+    files = sorted((stopped / "member" / "db").rglob("*.ldb"))
+    if program_name == "etcdutl" and not has_folder:
+        assert programs.run(tool, flags) == 0
+    else:
+        assert programs.run(tool, flags) == EXIT_FAILED
+        assert "set --wal-dir" in capsys.readouterr().err
+        assert sorted((stopped / "member" / "db").rglob("*.ldb")) == files
+    assert programs.run(tool, [*flags, f"--wal-dir={moved}-not"]) == EXIT_FAILED
+    assert programs.run(tool, [*flags, f"--wal-dir={moved}"]) == 0

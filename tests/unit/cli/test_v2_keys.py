@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from actcd.cli.data.convert import MemberLog, NotConvertible, _refuse_v2_keys
+from actcd.cli.data.convert import NotConvertible, _refuse_v2_keys
+from actcd.cli.data.member_log import MemberLog
 from actcd.cli.data.v2_keys import v2_keys
 from actcd.core.raft.messages import ConfState, Entry, EntryType, Snapshot, SnapshotMetadata
 from actcd.core.wire.varint import field

@@ -1,0 +1,45 @@
+"""Opens a new data directory once, before the command that has made it reports success.
+
+Restores and conversions call this while the store still has its temporary name, so that a failure leaves no result.
+"""
+
+from __future__ import annotations
+
+import sys
+from contextlib import closing
+from random import Random
+from typing import TYPE_CHECKING
+
+from actcd.config.schema import Config
+from actcd.daemon.bootstrap.datadir import Content, DataDirectory
+from actcd.files.filesystem import DISK
+from actcd.storage.leveldb import open_leveldb
+from actcd.storage.leveldb_errors import store_errors
+from actcd.wal.log import exists
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+def start_on_trial(data_dir: Path, wal_dir: Path, store: Path) -> None:
+    """Load *store* and the log with the code of a member's start, and close them again.
+
+    No actor runs, and no socket is opened. As at any start, a torn end of the log is cut off. Raises BootstrapError,
+    StorageError, WalError or OSError.
+    """
+    from actcd.daemon.bootstrap.storage import BootstrapEnv, bootstrap_storage  # the other tools start without these
+    from actcd.daemon.logging.logger import make_logger
+
+    assert exists(wal_dir, DISK), "a start would create a new cluster"
+    config = Config()
+    config = config._replace(
+        member=config.member._replace(max_snapshots=0, max_wals=0),  # no file is purged
+        features=config.features._replace(max_learners=sys.maxsize),  # the member's own setting is unknown
+    )
+    directory = DataDirectory(data_dir, wal_dir, Content.MEMBER, -1)  # the caller keeps members away
+    env = BootstrapEnv(DISK, lambda _final_path, make_room: open_leveldb(store, make_room), Random())
+    silent = make_logger(config.logging._replace(log_outputs=("/dev/null",)))
+    with store_errors(store):
+        started = bootstrap_storage(config, directory, env, silent)
+        with closing(started.wal):
+            started.applier.close()
