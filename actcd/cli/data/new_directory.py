@@ -47,7 +47,7 @@ class NewDirectory(NamedTuple):
 
     @contextmanager
     def building(self) -> Iterator[Path]:
-        """Provide a folder in which the caller creates the store `db`. Move that into place if a member can start on it.
+        """Provide a folder for the caller's store `db`, and move that into place if a member can start on it.
 
         After an error, nothing is left behind. If root runs this, the files get the owner of the data directory, or of
         the folder in which that is created. Raises RestoreError, StorageError, WalError and OSError.

@@ -114,7 +114,7 @@ def test_two_steps_at_once(tmp_path: Path) -> None:
 
 @pytest.mark.reference
 def test_data_without_snapshot_files_goes_to_actcd_and_back(tmp_path: Path) -> None:
-    """etcd 3.8 writes no such files. 3.7 writes them, but starts without."""
+    """Etcd 3.8 writes no such files. 3.7 writes them, but starts without."""
     with running(Server(etcd("3.7"), tmp_path, {"snapshot-count": 5})) as server:
         written = [b"%02d" % number for number in range(20)]
         for key in written:

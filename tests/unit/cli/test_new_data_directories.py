@@ -18,13 +18,25 @@ from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
 from actcd.wal.log import WriteAheadLog
-from tests.unit.cli.test_tools_snapshot import make_snapshot
+from tests.support.archives import Source
 
 ALONE, PAIR = "default=http://localhost:2380", "default=http://localhost:2380,b=http://localhost:2390"
 
 
 def run(tool, *arguments):
     return programs.run(TOOLS[tool], list(map(str, arguments)))
+
+
+def make_snapshot(folder, version=b"3.7.0"):
+    source = Source()
+    source.store.bucket_put(Bucket.CLUSTER, b"clusterVersion", version)
+    source.write((b"key", b"value"))
+    export(source.store.view(), folder / "backup.db")
+    return folder / "backup.db"
+
+
+def restore_to(data, snapshot, *flags):
+    return run("snapshot", "restore", snapshot, f"--data-dir={data}", "--skip-hash-check", *flags)
 
 
 def opened(data):
@@ -45,8 +57,7 @@ def etcds(tmp_path):
 
     def make(cluster="3.7.0", storage="3.7.0", members=ALONE, requests=(b"",), unapplied=0, received=False):
         data = tmp_path / "data"
-        flags = f"--data-dir={data}", f"--initial-cluster={members}", "--bump-revision=0"
-        assert run("snapshot", "restore", make_snapshot(tmp_path), *flags) == 0
+        assert restore_to(data, make_snapshot(tmp_path), f"--initial-cluster={members}") == 0
         first = log_of(data).snapshot.metadata
         wal, _ = WriteAheadLog.open(data / "member" / "wal", DISK, (first.index, first.term))
         with closing(wal):
@@ -84,7 +95,7 @@ def test_data_without_snapshot_files_continues_from_the_logs_last_snapshot(etcds
 
 def test_an_older_snapshot_file_does_not_hide_the_logs_last_snapshot(etcds, tmp_path):
     """An upgrade to 3.8 may leave the files of 3.7."""
-    assert run("snapshot", "restore", make_snapshot(tmp_path), f"--data-dir={tmp_path / 'other'}") == 0
+    assert restore_to(tmp_path / "other", make_snapshot(tmp_path)) == 0
     (tmp_path / "backup.db").unlink()
     data = etcds(received=True)
     (older,) = tmp_path.glob("other/member/snap/*.snap")
@@ -158,9 +169,9 @@ def test_a_conversion_whose_file_cannot_be_read_leaves_the_data_to_actcd(etcds, 
 
 
 def test_a_restore_on_which_no_member_can_start_leaves_nothing(tmp_path, monkeypatch, capsys):
-    snapshot = make_snapshot(tmp_path, {Bucket.CLUSTER: (b"clusterVersion", b"3.8.0")})
+    snapshot = make_snapshot(tmp_path, b"3.8.0")
     monkeypatch.setattr(restore, "_newer_version", lambda _: "")
-    assert run("snapshot", "restore", snapshot, f"--data-dir={tmp_path / 'data'}") == EXIT_FAILED
+    assert restore_to(tmp_path / "data", snapshot) == EXIT_FAILED
     assert "a member cannot start on this data: invalid downgrade" in capsys.readouterr().err
     assert list(tmp_path.iterdir()) == [snapshot]
 

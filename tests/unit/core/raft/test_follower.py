@@ -121,7 +121,7 @@ def test_only_a_snapshot_beyond_the_commit_index_replaces_the_log(index, is_rest
 
 
 def test_a_snapshot_without_bounds_of_terms_keeps_the_known_ones():
-    """etcd sends none."""
+    """Etcd sends none."""
     node = make_node([1, 2, 2], commit=3)
     drain(node)
     node.log.compact(3)
