@@ -98,6 +98,7 @@ ROWS = (
     Row("archive restore-keys backup --prefix /shop/milk --before-delete /shop/milk --yes", "wrote 1", NO_FILE),
     Row("archive base backup", "revision", NO_FILE),
     Row("archive verify backup --endpoints $ONE", "are equal", NO_FILE),
+    Row("archive drill backup", "the drill has passed", NO_FILE),
     Row("archive prune backup --yes", "nothing to remove"),  # it needs only the names of the files
     Row("archive run second", "archived the whole state", NO_FILE, lasts=True),
     Row(

@@ -6,6 +6,7 @@ from typing import Final
 
 import actcd.daemon  # noqa: F401 - before any compiled module is imported
 from actcd.cli.archive.browse import DIFF, GET, HISTORY, LIST
+from actcd.cli.archive.drill import DRILL
 from actcd.cli.archive.restore import RESTORE
 from actcd.cli.archive.restore_keys import RESTORE_KEYS
 from actcd.cli.archive.run import ADD_BASE, ADOPT, RUN
@@ -18,7 +19,7 @@ ARCHIVE = Command(
     "Write, restore, search and check the archive of a cluster, which contains every change.",
     commands=(
         *(RUN, ADD_BASE, ADOPT),
-        *map(with_global_flags, (LIST, GET, HISTORY, DIFF, RESTORE, RESTORE_KEYS, PRUNE, VERIFY)),
+        *map(with_global_flags, (LIST, GET, HISTORY, DIFF, RESTORE, RESTORE_KEYS, PRUNE, VERIFY, DRILL)),
     ),
 )
 COMMANDS: Final = (ARCHIVE,)

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shlex
 import subprocess
-import sys
-from contextlib import closing
 from datetime import UTC, datetime
-from pathlib import Path
 
 import pytest
 
@@ -18,8 +14,7 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
 from actcd.cli.client import program
 from actcd.services.http.metric_families import FAMILIES
-from tests.e2e.archive.recordings import recording
-from tests.e2e.harness import LONG_TIMEOUTS, ROOT, actcd, reserve_port, wait_for
+from tests.e2e.harness import LONG_TIMEOUTS, ROOT, actcd, wait_for
 from tests.e2e.installation.code_blocks import blocks
 
 pytestmark = pytest.mark.e2e
@@ -74,30 +69,6 @@ def test_the_page(make_server, tmp_path, monkeypatch, capsys):
     assert "deleted" in capsys.readouterr().out
     for command in shell[1:]:
         run(command)
-
-
-@pytest.mark.extended
-def test_the_drill_passes_beside_production_and_leaves_nothing(make_server, tmp_path):
-    server, objects, folder = make_server(), Folder(tmp_path / "archive"), tmp_path / "drill"
-    folder.mkdir()
-    with closing(reserve_port()) as clients, closing(reserve_port()) as peers, Client(server.endpoint) as client:
-        (script,) = blocks("archive.md", "bash")
-        script = re.sub(
-            "42379|42380", lambda port: str((clients if port[0] == "42379" else peers).getsockname()[1]), script
-        )
-        environment = {
-            **os.environ,
-            **LONG_TIMEOUTS,
-            "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
-        }
-        with recording(server, objects) as (writer, _):
-            revision = client.put("/config/color", "blue")
-            wait_for(lambda: Catalog.of(objects.list()).latest() >= revision, 20.0, "the key is in the archive")
-            command = ["bash", "-c", script.replace("/backup/etcd", objects.url)]
-            done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
-            assert (done.returncode, done.stdout.splitlines()[-1]) == (0, "the drill has passed"), done.stderr
-            assert (writer.status().writing, writer.status().timeline) == (True, 1)
-    assert list(folder.iterdir()) == []
 
 
 def test_the_alerts_use_metrics_that_exist():

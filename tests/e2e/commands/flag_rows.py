@@ -471,6 +471,9 @@ ARCHIVES = [
         pattern="all segments are complete",
         needs=["--timeline"],
     ),
+    Row("archive drill {encrypted} --identity={identity}", pattern="the drill has passed", needs=["--identity"]),
+    Row("archive drill {archive} --timeline=1", pattern="the drill has passed", needs=["--timeline"]),
+    Row("archive drill {archive} --timeline=1 --work-dir=missing", pattern="missing needs room", needs=["--work-dir"]),
     *_chosen_state("archive restore"),
     *_new_member("archive restore {archive} --timeline=1"),
     Row(
