@@ -129,7 +129,7 @@ test-neighbours: compiled reference ## light clients beside a heavy one that cro
 
 # No container engine is used. The tests have a network and processes of their own, so they need user namespaces.
 # NO_IMAGE=1 leaves out test-image.
-test-deploy: compiled build/deploy/bin/helm ## the Helm chart, the Compose file, the systemd unit, the dashboard and the alerts
+test-deploy: compiled build/deploy/bin/helm build/seaweedfs/bin/weed ## the Helm chart, the Compose file, the systemd unit, the dashboard and the alerts
 	PATH="$(abspath build/deploy/bin):$$PATH:/usr/sbin" unshare --map-root-user --net --pid --fork --kill-child --mount-proc \
 		$(PYTEST) -p no:randomly -o faulthandler_timeout=0 --suite=deploy
 	$(if $(ONLY)$(NO_IMAGE),,$(MAKE) --no-print-directory test-image)

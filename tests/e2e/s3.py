@@ -24,9 +24,10 @@ needs_s3 = pytest.mark.skipif(PROGRAM is None, reason="there is no SeaweedFS: ma
 
 
 class S3Server:
-    """A server on loopback, which keeps its ports and data when it is restarted."""
+    """A server at *address*, which keeps its ports and data when it is restarted."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, address: str = "127.0.0.1") -> None:
+        self._address = address
         self._folder = folder
         self._reserved = [reserve_port() for _ in range(8)]
         self._process: subprocess.Popen[bytes] | None = None
@@ -42,7 +43,7 @@ class S3Server:
     def environment(self) -> dict[str, str]:
         """The settings with which a program finds the bucket."""
         return {
-            "AWS_ENDPOINT": f"http://127.0.0.1:{self._ports[0]}",
+            "AWS_ENDPOINT": f"http://{self._address}:{self._ports[0]}",
             "AWS_ACCESS_KEY_ID": KEY,
             "AWS_SECRET_ACCESS_KEY": SECRET,
             "AWS_REGION": "us-east-1",
@@ -61,8 +62,8 @@ class S3Server:
         options = {
             **dict(zip(names, self._ports, strict=True)),
             "dir": self._folder,
-            "ip": "127.0.0.1",
-            "ip.bind": "127.0.0.1",
+            "ip": self._address,
+            "ip.bind": self._address,
             "master.telemetry": "false",
             "master.volumeSizeLimitMB": 64,
             "s3.port.iceberg": 0,

@@ -36,7 +36,7 @@ PARTS: Final = (
     Part("check", "check", 2, reads_documents=True),
     Part("smoke", "test-smoke", 2, reads_documents=True),
     Part("e2e", "test-e2e", 2, reads_documents=True),
-    Part("deploy", "test-deploy NO_IMAGE=1", 1, needs=KUBERNETES),
+    Part("deploy", "test-deploy NO_IMAGE=1", 1, needs=(*KUBERNETES, "build/seaweedfs/bin/weed")),
     Part("image", "test-image", 1, needs=ETCD + KUBERNETES),
     Part("upgrade", "test-upgrade", 1),
     Part("sim", "sim", 1, ("MINUTES", 3)),
