@@ -68,6 +68,7 @@ def etcds(tmp_path):
             wal.append(entries, HardState(2, 0, entries[-1].index))
         with opened(data) as store:
             store.bucket_put(Bucket.CLUSTER, b"clusterVersion", cluster.encode())
+            store.bucket_delete(Bucket.META, b"storageVersion")
             if storage:
                 store.bucket_put(Bucket.META, b"storageVersion", storage.encode())
             store.advance(entries[-1].index - unapplied, 2)
