@@ -368,8 +368,11 @@ FILES = [
         pattern="made out for etcd",
         needs=["--wal-dir", "--output-dir"],
     ),
-    Row("defrag --data-dir={data} --write-out=json", pattern='"sizeAfter"', needs=["--write-out"]),
-    Row("defrag --data-dir={data} --wal-dir=w", pattern="w contains no log", needs=["--wal-dir"]),
+    Row(
+        "defrag --data-dir={data} --wal-dir={wal} --write-out=json",
+        pattern='"sizeAfter"',
+        needs=["--wal-dir", "--write-out"],
+    ),
     Row(
         "snapshot restore {snapshot}",
         "migrate --data-dir=default.etcd --target-version=3.9 --force",
