@@ -368,8 +368,11 @@ FILES = [
         pattern="made out for etcd",
         needs=["--wal-dir", "--output-dir"],
     ),
-    Row("defrag --data-dir={data} --write-out=json", pattern='"sizeAfter"', needs=["--write-out"]),
-    Row("defrag --data-dir={data} --wal-dir=w", pattern="w contains no log", needs=["--wal-dir"]),
+    Row(
+        "defrag --data-dir={data} --wal-dir={wal} --write-out=json",
+        pattern='"sizeAfter"',
+        needs=["--wal-dir", "--write-out"],
+    ),
     Row(
         "snapshot restore {snapshot}",
         "migrate --data-dir=default.etcd --target-version=3.9 --force",
@@ -471,6 +474,9 @@ ARCHIVES = [
         pattern="all segments are complete",
         needs=["--timeline"],
     ),
+    Row("archive drill {encrypted} --identity={identity}", pattern="the drill has passed", needs=["--identity"]),
+    Row("archive drill {archive} --timeline=1", pattern="the drill has passed", needs=["--timeline"]),
+    Row("archive drill {archive} --timeline=1 --work-dir=missing", pattern="missing needs room", needs=["--work-dir"]),
     *_chosen_state("archive restore"),
     *_new_member("archive restore {archive} --timeline=1"),
     Row(
