@@ -19,8 +19,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from actcd.archive.buckets import objects as module
 from actcd.archive.buckets import retries
-from actcd.archive.buckets import settings as bucket_settings
 from actcd.archive.buckets.objects import Folder, open_objects
+from actcd.archive.buckets.profiles import profile_credentials, profile_settings
 from actcd.archive.buckets.settings import open_endpoint
 from actcd.archive.errors import ArchiveError, Busy, Denied, ObjectExists, ObjectsError
 from actcd.extension import Founding, FoundingRefused
@@ -234,12 +234,70 @@ def test_a_segment_that_must_not_be_replaced_counts_as_written(server):
         objects.put_segment("b", b"1")
 
 
+PLAIN = "endpoint_url = {endpoint}\n"
+SERVICES = "endpoint_url = http://127.0.0.1:1\nservices = own\n[services own]\ns3 =\n  endpoint_url = {endpoint}\n"
+
+
+@pytest.fixture
+def write_profile(server, monkeypatch, tmp_path):
+    """Return a function that writes the profile with more lines. The environment has keys, but no endpoint."""
+    pytest.importorskip("botocore")
+    endpoint = os.environ["AWS_ENDPOINT"]
+    monkeypatch.delenv("AWS_ENDPOINT")
+    monkeypatch.setenv("AWS_PROFILE", "backup")
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "keys"))
+    usual = "[profile backup]\nregion = eu-north-1\naws_access_key_id = OFPROFILE\naws_secret_access_key = x\n"
+    return lambda lines: (tmp_path / "config").write_text(usual + lines.format(endpoint=endpoint))
+
+
+@pytest.mark.parametrize("lines", [PLAIN, SERVICES])
+@pytest.mark.parametrize("key", ["OFPROFILE", "OFVARIABLE", "OFOPTION"])
+def test_the_endpoint_and_region_of_a_profile_count_with_keys_from_anywhere(
+    server, write_profile, monkeypatch, lines, key
+):
+    write_profile(lines)
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "OFVARIABLE")
+    if key == "OFPROFILE":
+        monkeypatch.delenv("AWS_ACCESS_KEY_ID")
+    options = {"access_key_id": key, "secret_access_key": "x"} if key == "OFOPTION" else {}
+    objects = open_objects(URL, options=options)
+    assert objects._store.config["endpoint"].endswith(f":{server.server_port}"), "no request may go elsewhere"
+    objects.put("a", b"1")
+    [request] = server.requests
+    assert f"Credential={key}/" in request["Authorization"]
+    assert "/eu-north-1/" in request["Authorization"]
+
+
+@pytest.mark.parametrize(
+    ("lines", "environment", "names"),
+    [
+        pytest.param("", {}, {"region"}, id="Amazon is left to obstore"),
+        pytest.param(PLAIN + "ignore_configured_endpoint_urls = true\n", {}, {"region"}, id="switched off"),
+        pytest.param(PLAIN + "defaults_mode = auto\n", {}, {"region", "endpoint"}, id="automatic defaults"),
+        pytest.param(PLAIN, {"AWS_ENDPOINT": "http://127.0.0.1:1"}, {"region"}, id="a variable's endpoint wins"),
+        pytest.param(PLAIN, {"AWS_REGION": "eu-west-1"}, {"endpoint"}, id="a variable's region wins"),
+    ],
+)
+def test_the_settings_that_a_profile_gives(server, write_profile, lines, environment, names):
+    write_profile(lines)
+    assert set(profile_settings("backup", environment)) == names
+    assert not server.requests
+
+
+@pytest.mark.parametrize("lines", ["services = missing\n", "endpoint_url = no URL\n"])
+def test_a_profile_with_an_unusable_endpoint_is_refused(write_profile, lines):
+    write_profile(lines)
+    with pytest.raises(ArchiveError, match="AWS_PROFILE cannot be used"):
+        open_objects(URL)
+
+
 def test_keys_that_are_renewed_in_the_file_of_a_profile_are_used(server, monkeypatch, tmp_path):
     pytest.importorskip("botocore")
     monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "keys"))
     (tmp_path / "keys").write_text("[backup]\n")
-    _, credentials = bucket_settings.aws_profile({"AWS_PROFILE": "backup"})
+    credentials = profile_credentials("backup")
     for key in ("FIRST", "SECOND"):
         (tmp_path / "keys").write_text(f"[backup]\naws_access_key_id = {key}\naws_secret_access_key = x\n")
         assert credentials()["access_key_id"] == key
