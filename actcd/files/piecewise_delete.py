@@ -3,6 +3,9 @@
 If the disk is notified of freed blocks (ext4 mounted with ``discard``), the file system's journal does this during a
 commit, and every sync of any file waits for the commit. Deleting 64 MiB in one step delays syncs by 45 to 100 ms, in
 pieces by less than 10 ms.
+
+This is only for the member's own files. A program that has the file open would read a part of it without any error, so
+files that exist to be copied, such as snapshots and logs, are only unlinked.
 """
 
 from __future__ import annotations

@@ -241,3 +241,21 @@ def test_without_space_or_a_thread_an_old_file_stays_uncompressed(tmp_path, monk
     file.write(b"\n")
     file.close()
     assert sorted(path.stat().st_size for path in tmp_path.iterdir()) == [1, MB]
+
+
+@pytest.mark.parametrize(
+    ("rotation", "suffix"),
+    [
+        pytest.param(Rotation(age_days_max=1), "", id="removed"),
+        pytest.param(Rotation(compress=True), "", id="compressed"),
+        pytest.param(Rotation(compress=True), ".gz", id="compressed again after a crash"),
+    ],
+)
+def test_a_reader_of_an_old_file_gets_all_of_it(tmp_path, rotation, suffix):
+    content, old = os.urandom(3 * MB), "log-2020-01-01T00-00-00.000"
+    (tmp_path / old).touch()
+    (tmp_path / f"{old}{suffix}").write_bytes(content)
+    with (tmp_path / f"{old}{suffix}").open("rb") as shipper:
+        clean_up(tmp_path / "log", rotation, NOON)
+        assert not (tmp_path / old).exists()
+        assert shipper.read() == content
