@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import errno
 import os
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, BinaryIO
+import stat
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, BinaryIO, Final
 
 from actcd.files.datasync import sync_folder_if_possible
 from actcd.files.streams import new_file
@@ -15,10 +16,35 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
+_OTHER_KINDS: Final = {
+    stat.S_IFDIR: "a folder",
+    stat.S_IFLNK: "a link",
+    stat.S_IFIFO: "a pipe",
+    stat.S_IFSOCK: "a socket",
+}
+
+
 def put_in_place(part: Path, path: Path, rename: Callable[[Path, Path], object] | None = None) -> None:
     """Rename *part*, which is complete and synced, to *path*, and sync that folder."""
+    expect_replaceable(path)
     (rename or os.replace)(part, path)
     sync_folder_if_possible(path.parent)
+
+
+def expect_replaceable(path: Path) -> None:
+    """Raise FileExistsError unless *path* is missing or a regular file.
+
+    A rename would remove a device, pipe or link, and nothing would arrive where that name has pointed.
+    """
+    with suppress(FileNotFoundError):
+        mode = path.lstat().st_mode
+        if not stat.S_ISREG(mode):
+            kind = _OTHER_KINDS.get(stat.S_IFMT(mode), "a device")
+            raise FileExistsError(
+                errno.EEXIST,
+                f"is {kind}, and only a regular file can be replaced: remove it, or name a file",
+                str(path),
+            )
 
 
 def rename_to_new(part: Path, path: Path) -> None:

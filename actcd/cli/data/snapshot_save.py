@@ -1,17 +1,18 @@
-"""`actcd snapshot save`: downloads a snapshot from a running member into a file.
+"""`actcd snapshot save`: downloads a snapshot from a running member into a file or a stream.
 
-The file gets its final name only when it is complete and its SHA-256 is correct.
+A file gets its final name only when it is complete and its SHA-256 is correct.
 """
 
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, BinaryIO
 
 from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.client.blocking.admin import Admin
-from actcd.client.snapshot_file import SnapshotFile
+from actcd.client.snapshot_file import SnapshotFile, SnapshotReceiver
+from actcd.override import override
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -20,8 +21,21 @@ if TYPE_CHECKING:
     from actcd.cli.tools.output import Progress
 
 
-def save(path: Path, settings: Settings, timeout_s: float | None, progress: Progress) -> str:
-    """Download the snapshot of the only endpoint in *settings*, within *timeout_s*.
+class _Streamed(SnapshotReceiver):
+    """Passes a snapshot on to a stream, which its owner closes."""
+
+    def __init__(self, stream: BinaryIO) -> None:
+        super().__init__()
+        self._stream = stream
+
+    @override
+    def write(self, blob: bytes) -> None:
+        self._stream.write(blob)
+        super().write(blob)
+
+
+def save(path: Path, stream: BinaryIO | None, settings: Settings, timeout_s: float | None, progress: Progress) -> str:
+    """Download the snapshot of the only endpoint in *settings*, within *timeout_s*, to *stream* or else to *path*.
 
     Return the storage version that the member reports, which is empty before etcd 3.6.  Raises CommandError, and then
     leaves no file.
@@ -30,7 +44,7 @@ def save(path: Path, settings: Settings, timeout_s: float | None, progress: Prog
 
     file = None
     try:
-        file = SnapshotFile(path)  # a wrong path is reported before the connection
+        file = _Streamed(stream) if stream else SnapshotFile(path)  # a wrong path is reported before the connection
         download = partial(Admin.snapshot, path=file, on_progress=partial(progress, "bytes"), timeout=timeout_s)
         with CommandClient(settings) as client:
             return client.administer(download).version
@@ -38,8 +52,6 @@ def save(path: Path, settings: Settings, timeout_s: float | None, progress: Prog
         raise CommandError(f"{endpoint} sent no snapshot: {error}") from error
     except OSError as error:
         raise CommandError(f"{error.filename or path}: {error.strerror}") from error
-    except KeyboardInterrupt:
-        raise CommandError("interrupted") from None
     finally:
         if file is not None:
             file.discard()

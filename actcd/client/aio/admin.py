@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from actcd.client.aio.caller import Caller
     from actcd.client.durations import Duration
     from actcd.client.items import Text
-    from actcd.client.snapshot_file import SnapshotFile
+    from actcd.client.snapshot_file import SnapshotReceiver
 
 ROOT: Final = "root"
 NO_LEADER_ENDPOINT: Final = "no leader endpoint given"
@@ -113,18 +113,19 @@ class AsyncAdmin:
 
     async def snapshot(
         self,
-        path: str | PathLike[str] | SnapshotFile,
+        path: str | PathLike[str] | SnapshotReceiver,
         *,
         on_progress: Callable[[int, int], object] | None = None,
         timeout: Duration | None = None,
     ) -> Snapshot:
         """Save a snapshot of one member at *path*; after a failure, *path* is unchanged.  Also raises OSError.
 
+        *path* must be new, or a regular file.
         *on_progress* gets the received and the total bytes.  *timeout* is for the whole download; none by default.
         """
-        from actcd.client.snapshot_file import SnapshotFile
+        from actcd.client.snapshot_file import SnapshotFile, SnapshotReceiver
 
-        file, version = path if isinstance(path, SnapshotFile) else SnapshotFile(Path(path)), ""
+        file, version = path if isinstance(path, SnapshotReceiver) else SnapshotFile(Path(path)), ""
         try:
             async with AsyncStream(self._caller, METHODS["Snapshot"], rpc.SnapshotRequest(), timeout) as chunks:
                 async for chunk in chunks:
