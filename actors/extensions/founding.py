@@ -15,6 +15,10 @@ class FoundingRefused(Exception):
     """The member must not start. The text is for the operator."""
 
 
+class EmptyStartRefused(FoundingRefused):
+    """The member must not start empty, but a later extension may still supply data."""
+
+
 class Founding(NamedTuple):
     """A member without data that is about to bootstrap a cluster."""
 
@@ -32,3 +36,5 @@ class Founding(NamedTuple):
     logger: structlog.stdlib.BoundLogger
     follows_list: bool = False
     """Whether it is a seat of the list `members`."""
+    member_names: Sequence[str] = ()
+    """The names of all members of the new cluster."""

@@ -36,3 +36,4 @@ class ExtensionInfo:
     clock: Clock
     later: Callable[[float, AnyDelivery], None]
     is_restored: bool = False
+    history_id: Callable[[], int] = lambda: 0

@@ -171,6 +171,13 @@ class NodeApi(Generic[O_co]):
         """Whether this member has started from a restored backup, and not from a later raft snapshot."""
         return self._info.is_restored
 
+    def history_id(self) -> int:
+        """Return an id of the store's history, which changes after a restore or an empty start. Raises OSError.
+
+        Without the list `members`, each member has its own.
+        """
+        return self._info.history_id()
+
     @property
     def logger(self) -> ExtensionLogger:
         """The member's log. The lines contain the extension's name, and can have an ``event`` of their own."""

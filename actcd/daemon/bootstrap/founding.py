@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.history_id import HISTORY_ID
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import exists, files_in
@@ -43,6 +44,7 @@ def consult_extensions(
     restored_wal = directory.wal / _RESTORING
     if not exists(directory.db):
         _remove_attempts(directory)
+        (directory.path / HISTORY_ID).unlink(missing_ok=True)  # it belongs to the lost store
         # Each new folder is on the file system of its destination, which may be a mount point. Its name is new, because
         # a child process of a killed attempt may still write or remove files.
         name = f"{_RESTORING}-{os.urandom(8).hex()}"
@@ -79,7 +81,7 @@ def ask_extensions(
     logger: structlog.stdlib.BoundLogger,
 ) -> None:
     """Let one of the *extensions* restore data to *new_dir* and *new_wal*. Raises BootstrapError and Cancelled."""
-    from actcd.actors.extensions.founding import Founding, FoundingRefused  # only needed with extensions
+    from actcd.actors.extensions.founding import EmptyStartRefused, Founding, FoundingRefused  # rarely needed
 
     clustering = config.clustering
     members = ",".join(f"{each.name}={url}" for each in clustering.initial_cluster for url in each.peer_urls)
@@ -91,14 +93,21 @@ def ask_extensions(
     )
     folders = Path(config.member.data_dir), new_dir, new_wal
     founding = Founding(len(clustering.initial_cluster), flags, *folders, given_up, logger, bool(config.seats.members))
-    try:
-        for each in extensions:
-            if not exists(new_wal):
-                each.make.before_founding(each.options, founding)
-    except FoundingRefused as refused:
-        if given_up():
-            raise Cancelled from refused
-        raise BootstrapError(str(refused)) from refused
+    founding = founding._replace(member_names=[each.name for each in clustering.initial_cluster])
+    objections = []
+    for each in extensions:
+        try:
+            each.make.before_founding(each.options, founding)
+        except EmptyStartRefused as refused:
+            objections.append(str(refused))
+        except FoundingRefused as refused:
+            if given_up():
+                raise Cancelled from refused
+            raise BootstrapError(str(refused)) from refused
+        if exists(new_wal):
+            return
+    if objections:
+        raise BootstrapError(objections[0])
 
 
 def find_predecessor(

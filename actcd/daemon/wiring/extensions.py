@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -15,6 +16,7 @@ from actcd.actors.messages.extension_config import Configure
 from actcd.actors.messages.extension_supervisor import StartExtensions
 from actcd.actors.messages.serve import SetExtensions
 from actcd.actors.runtime.address import Delivery
+from actcd.daemon.bootstrap.history_id import history_id
 from actcd.daemon.bootstrap.restored_revision import restored_revision
 from actcd.services.extension_routes import ExtensionRoutes, Guard
 
@@ -106,6 +108,7 @@ class ExtensionActors:
                 member_id=wiring.member_id,
                 member_name=wiring.config.member.name,
                 is_restored=wiring.is_restored,
+                history_id=partial(history_id, wiring.config, wiring.cluster_id),
                 logger=env.log.bind(extension=extension.name),
                 clock=env.clock,
                 later=env.ticker.after,

@@ -7,6 +7,7 @@ import structlog
 
 from actcd.core.seats.listed import Seat
 from actcd.daemon.bootstrap.diverged import mark_diverged, unmark_diverged
+from actcd.daemon.bootstrap.history_id import stored_history_id
 from actcd.daemon.bootstrap.kept_history import KeptHistory
 from actcd.daemon.bootstrap.restored_revision import record_restored_revision
 from actcd.daemon.seats.folder import KEPT_STATES, Ids, SeatFolder
@@ -27,6 +28,7 @@ WRITERS = {
     "diverged": lambda seat, _: mark_diverged(seat.member, DISK),
     "restored revision": lambda seat, number: record_restored_revision(DISK, seat.path, number),
     "kept history": lambda seat, number: KeptHistory(str(seat.path)).record(is_kept=number == OLD),
+    "history id": lambda seat, _: stored_history_id(seat.path),
     "certificate": lambda seat, _: self_signed(seat.path / "fixtures/peer", ["a"], 1, structlog.get_logger()),
 }
 MAY_BE_TORN = {"member/keeps-history", "member/restored-revision"}
@@ -69,7 +71,7 @@ def test_a_new_file_is_durable(name, seat, remains_of):
     remains_of(lambda: WRITERS[name](seat, NEW))
 
 
-@pytest.mark.parametrize("name", sorted(WRITERS.keys() - {"diverged", "certificate"}))
+@pytest.mark.parametrize("name", sorted(WRITERS.keys() - {"diverged", "history id", "certificate"}))
 def test_a_replaced_file_is_durable_and_always_has_its_old_or_new_content(name, seat, remains_of):
     WRITERS[name](seat, OLD)
     [(path, old)] = files_of(seat.path).items()

@@ -10,11 +10,12 @@ from types import SimpleNamespace
 import pytest
 import structlog
 
-from actcd.actors.extensions.founding import FoundingRefused
+from actcd.actors.extensions.founding import EmptyStartRefused, FoundingRefused
 from actcd.config.schema import Config
 from actcd.daemon.bootstrap.datadir import take
 from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.founding import consult_extensions, find_predecessor
+from actcd.daemon.bootstrap.history_id import HISTORY_ID, stored_history_id
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.files.datasync import sync_path
 from tests.support.crash_points import Moments
@@ -53,6 +54,29 @@ def files_after(root, *hooks, config=None, given_up=False):
 
 def test_the_first_extension_with_data_supplies_it(tmp_path):
     assert files_after(tmp_path, lambda *_: None, restore, refuse) == RESTORED
+
+
+def test_an_objection_to_an_empty_start_counts_only_if_no_extension_supplies_data(tmp_path):
+    def object_to_it(*_):
+        raise EmptyStartRefused("there are snapshots")
+
+    with pytest.raises(BootstrapError, match="there are snapshots"):
+        files_after(tmp_path, object_to_it, lambda *_: None)
+    assert files_after(tmp_path, object_to_it, restore) == RESTORED
+
+
+def test_the_id_of_a_history_ends_with_its_store(tmp_path):
+    (tmp_path / "member").mkdir()
+    first = stored_history_id(tmp_path)
+    assert stored_history_id(tmp_path) == first
+    files_after(tmp_path, restore)
+    assert stored_history_id(tmp_path) != first
+
+
+def test_a_damaged_id_of_a_history_is_drawn_again(tmp_path):
+    (tmp_path / "member").mkdir()
+    (tmp_path / HISTORY_ID).touch()
+    assert stored_history_id(tmp_path) == stored_history_id(tmp_path) != 0
 
 
 def test_a_member_that_joins_restores_nothing(tmp_path):
