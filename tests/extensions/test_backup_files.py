@@ -4,7 +4,8 @@ import pytest
 
 from actcd.extensions.backup_files import Backup, backups_in, due_in_s, expendable
 
-NAME = "a.b-m.1-20231114T221320Z-rev7.db"
+HISTORY = "0123456890abcdef"
+NAME = f"a.b-m.1-20231114T221320Z-{HISTORY}-rev7.db"
 
 
 @pytest.mark.parametrize(
@@ -20,13 +21,21 @@ NAME = "a.b-m.1-20231114T221320Z-rev7.db"
         pytest.param(NAME.replace(".db", "_db"), id="no extension"),
         pytest.param(NAME.replace("rev7", "rev07"), id="a leading zero"),
         pytest.param(NAME.replace("7", "\N{FULLWIDTH DIGIT SEVEN}"), id="a digit that is not ASCII"),
+        pytest.param(NAME.replace("def", "de"), id="a shorter history"),
+        pytest.param(NAME.replace("def", "DEF"), id="a history in upper case"),
+        pytest.param(NAME.replace(HISTORY, ""), id="an empty history"),
         pytest.param(NAME.replace("1114", "1411"), id="a date that does not exist"),
     ],
 )
 def test_a_name_that_only_resembles_ours_is_no_backup(tmp_path, name):
     for each in (name, NAME):
         (tmp_path / each).touch()
-    assert backups_in(tmp_path, "a.b", "m.1") == [(1_700_000_000, tmp_path / NAME, 7)]
+    assert backups_in(tmp_path, "a.b", "m.1") == [(1_700_000_000, tmp_path / NAME, 7, HISTORY)]
+
+
+def test_a_name_of_an_earlier_release_is_a_backup_without_a_history(tmp_path):
+    (path := tmp_path / "a.b-m.1-20231114T221320Z-rev7.db").touch()
+    assert backups_in(tmp_path, "a.b", "m.1") == [(1_700_000_000, path, 7, "")]
 
 
 def test_a_folder_or_a_link_with_such_a_name_is_no_backup(tmp_path):

@@ -1,0 +1,69 @@
+"""A member without data does not start empty beside snapshots of its cluster."""
+
+import pytest
+import structlog
+
+from actcd.extension import Founding, FoundingRefused
+from actcd.extensions.backup import BackupActor, BackupOptions
+
+HISTORY = "0123456789abcdef"
+
+
+def found(tmp_path, **options):
+    """Ask the extension for the cluster of a and b."""
+    folders = tmp_path, tmp_path / "new", tmp_path / "member/wal/new"
+    founding = Founding(2, ["--name=a"], *folders, lambda: False, structlog.get_logger(), member_names="ab")
+    BackupActor.before_founding(BackupOptions(str(tmp_path / "backups"), **options), founding)
+
+
+def fill(tmp_path, *names):
+    (tmp_path / "backups").mkdir()
+    for name in names:
+        (tmp_path / "backups" / name).touch()
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(f"snapshot-a-20270101T000000Z-{HISTORY}-rev7.db", id="its own"),
+        pytest.param("snapshot-a-20270101T000000Z-rev7.db", id="named by 0.9.0"),
+        pytest.param(f"snapshot-b-20270101T000000Z-{HISTORY}-rev7.db", id="of another member"),
+        pytest.param(".snapshot-a.follower", id="on other machines"),
+    ],
+)
+def test_snapshots_of_the_cluster_prevent_an_empty_start_without_start_anew(tmp_path, name):
+    fill(tmp_path, name)
+    with pytest.raises(FoundingRefused, match=f"{name}.*set start-anew: true in the options of the backup"):
+        found(tmp_path)
+    found(tmp_path, start_anew=True)
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(f"snapshot-ab-20270101T000000Z-{HISTORY}-rev7.db", id="of another cluster"),
+        pytest.param(".snapshot-c.follower", id="the mark of another cluster"),
+        pytest.param(f"weekly-a-20270101T000000Z-{HISTORY}-rev7.db", id="another prefix"),
+        pytest.param(f"snapshot-a-{HISTORY}.part", id="unfinished"),
+    ],
+)
+def test_a_first_start_is_allowed_without_the_folder_and_beside_other_files(tmp_path, name):
+    found(tmp_path)
+    fill(tmp_path, name)
+    found(tmp_path)
+
+
+def test_the_refusal_has_the_command_for_the_newest_snapshot(tmp_path):
+    names = ["snapshot-a-20270101T000000Z-rev9.db", f"snapshot-b-20270102T000000Z-{HISTORY}-rev7.db"]
+    fill(tmp_path, *names)
+    with pytest.raises(FoundingRefused) as refused:
+        found(tmp_path)
+    assert f"`actcd snapshot restore {tmp_path}/backups/{names[1]} --data-dir={tmp_path} --name=a`" in str(
+        refused.value
+    )
+
+
+def test_an_unreadable_folder_prevents_an_empty_start(tmp_path):
+    (tmp_path / "backups").touch()
+    with pytest.raises(FoundingRefused, match=r"cannot see whether .*backups: Not a directory"):
+        found(tmp_path)
