@@ -96,7 +96,8 @@ class ArchiveOptions:
     restore_bump_revision: int = 0
     """By how much `restore_on_start` raises the revision, for clients that may have seen later ones."""
     start_anew: bool = False
-    """Whether a member without data may found an empty cluster although the archive has data."""
+    """Whether a member without data may found an empty cluster although the archive has data, or with
+    `restore_on_start`, although there is no archive."""
 
     @property
     def policy(self) -> Policy:
@@ -120,8 +121,6 @@ class ArchiveOptions:
             raise ValueError("the keep options need prune: true")
         if self.restore_bump_revision and not self.restore_on_start:
             raise ValueError("restore-bump-revision needs restore-on-start: true")
-        if self.restore_on_start and self.start_anew:
-            raise ValueError("restore-on-start and start-anew exclude each other")
         if self.encrypt_to:
             try:
                 Recipients(self.encrypt_to)
@@ -145,8 +144,8 @@ class ArchiveActor(ExtensionActor):
     def before_founding(cls, options: ArchiveOptions, founding: Founding) -> None:
         from actcd.extensions.archive_start import guard_founding  # only needed without data
 
-        if not options.start_anew:
-            guard_founding(founding, options.to, restores=options.restore_on_start, bump=options.restore_bump_revision)
+        restores, bump = options.restore_on_start, options.restore_bump_revision
+        guard_founding(founding, options.to, restores=restores, bump=bump, starts_anew=options.start_anew)
 
     @classmethod
     @override

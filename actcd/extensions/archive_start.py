@@ -1,8 +1,8 @@
-"""The start of a member without data beside an archive that has some: it is refused, or restores the archive."""
+"""The start of a member without data that has an archive: it is refused, restores the archive, or starts empty."""
 
 from __future__ import annotations
 
-import shlex
+import os
 import socket
 import subprocess
 import sys
@@ -17,6 +17,13 @@ from actcd.archive.timelines.recent import list_recent
 from actcd.archive.writing.takeover import predecessor_in
 from actcd.client.log import warn_once
 from actcd.extension import FoundingRefused
+from actcd.extensions.empty_start import (
+    folders_to_empty,
+    how_to_restore,
+    how_to_start_anew,
+    restore_command,
+    without_data,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -25,18 +32,19 @@ if TYPE_CHECKING:
     from actcd.extension import Founding
 
 _POLL_S: Final = 0.2
-_ANEW: Final = "To start an empty cluster, set start-anew: true in the options of the archive"
+_ANEW: Final = how_to_start_anew("archive")
+_ANEW_INSTEAD: Final = f"{_ANEW}, instead of restore-on-start"
+INSTALLED_VARIABLE: Final = "ACTCD_INSTALLED_AT"
+"""The time of the installation in seconds since 1970, which the chart and Compose set. They cannot take `start-anew`
+back after the first start, so their declaration expires."""
+INSTALLATION_S: Final = 3600.0
 
 
-def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -> None:
-    """Return if the archive at *url* has no keys, or was restored. Raises FoundingRefused."""
-    folders = {"data-dir": founding.data_dir}
-    if (wal_dir := founding.new_wal_dir.parent) != founding.data_dir / "member" / "wal":
-        folders["wal-dir"] = wal_dir
-    emptied = " and ".join(map(str, folders.values()))
-    flags = [*(f"--{flag}={path}" for flag, path in folders.items()), *founding.restore_flags]
-    words = ["cluster", "restore", url] if founding.follows_list else ["archive", "restore", url, *flags]
-    command = shlex.join(["actcd", *words])
+def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int, starts_anew: bool = False) -> None:
+    """Return if the member may start empty, or the archive at *url* was restored. Raises FoundingRefused."""
+    if starts_anew and not restores:
+        return
+    command = restore_command(founding, "archive", url)
     try:
         objects = open_objects(
             url,
@@ -45,6 +53,9 @@ def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -
         )
         catalog = list_recent(objects)
         if all(timeline.last_revision <= 1 and not timeline.auth for timeline in catalog.timelines):
+            is_missing = not any(timeline.bases for timeline in catalog.timelines)
+            if restores and is_missing and not starts_anew:
+                _expect_installation(founding, url)
             return
         lines = lines_of(objects, catalog)
         doubt = candidates(lines)[-1].doubt()
@@ -52,28 +63,32 @@ def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -
     except ArchiveError as error:
         raise FoundingRefused(
             f"this member has no data, and cannot see whether its archive has some: {error}. Make the archive "
-            f"readable, and start the member again. {_ANEW}"
+            f"readable, and start the member again. {_ANEW_INSTEAD if restores else _ANEW}"
         ) from error
     if restores and founding.member_count == 1:
         if choice:
-            first = "" if founding.follows_list else f" into an emptied {emptied}"
+            first = "" if founding.follows_list else f" into an emptied {folders_to_empty(founding)}"
             choices = " ".join(map(str.strip, str(choice).splitlines()))
             raise FoundingRefused(f"this member has no data, and needs a restore by hand{first}: {choices}")
         _restore(founding, url, bump)
         return
-    if founding.follows_list:
-        raise FoundingRefused(
-            f"the cluster has no data, but its archive has. Run `{command}`, or set restore-on-start: true. {_ANEW}"
-        )
-    how = (
-        "or set restore-on-start: true"
-        if founding.member_count == 1
-        else "on each member with its own name; restore-on-start is only for a cluster of one. If most members still "
-        "have their data, start those instead, and replace this one by `actcd member remove` and `actcd member add`"
-    )
+    can_restore = founding.follows_list or founding.member_count == 1
+    automatic = ", or set restore-on-start: true" if can_restore else ". restore-on-start is only for a cluster of one"
     raise FoundingRefused(
-        f"this member has no data, but its archive {url} has. To restore it, empty {emptied} and run `{command}` "
-        f"{how}. {_ANEW}"
+        f"{without_data(founding)}, but its archive has. {how_to_restore(founding, 'archive', url)}{automatic}. "
+        f"{_ANEW_INSTEAD if restores else _ANEW}"
+    )
+
+
+def _expect_installation(founding: Founding, url: str) -> None:
+    """Raise FoundingRefused unless the cluster is being installed: a lost archive looks like a new one."""
+    installed = os.environ.get(INSTALLED_VARIABLE, "").strip()
+    if installed.isdecimal() and abs(time.time() - float(installed)) < INSTALLATION_S:
+        return
+    expired = f" {INSTALLED_VARIABLE} is {installed!r}, which is no time within an hour of now." if installed else ""
+    raise FoundingRefused(
+        f"{without_data(founding)}, and restore-on-start finds no archive in {url}. Mount the archive or bring it "
+        f"back, and start the member again.{expired} {_ANEW}, and remove that after the first start"
     )
 
 
@@ -120,6 +135,6 @@ def _restore(founding: Founding, url: str, bump: int) -> None:
     if process.returncode:
         raise FoundingRefused(
             f"this member has no data, and restore-on-start has failed: {output}. Restore it with `actcd "
-            f"{'cluster' if founding.follows_list else 'archive'} restore`. {_ANEW}, instead of restore-on-start"
+            f"{'cluster' if founding.follows_list else 'archive'} restore`. {_ANEW_INSTEAD}"
         )
     founding.logger.info("restored the archive", output=output)

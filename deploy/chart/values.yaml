@@ -51,7 +51,8 @@ tls:
 archive:
   # Continuous backup to s3://BUCKET/PREFIX, gs://..., az://..., or a folder that all pods share (see extraVolumes).
   to: ""
-  # Further options, such as {prune: true, restore-on-start: true}.
+  # Further options, such as {prune: true, restore-on-start: true}. If the chart is only rendered, as by Argo CD,
+  # restore-on-start needs start-anew: true until the cluster has started for the first time.
   options: {}
   # A Secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID.
   credentialsSecret: ""

@@ -1,4 +1,6 @@
-# Three members on one machine: docker compose up --detach --wait. docs/cluster.md explains it.
+# Three members on one machine. docs/cluster.md explains it.
+#   echo ACTCD_INSTALLED_AT=$(date +%s) >> .env    # only at the installation
+#   docker compose up --detach --wait
 name: actcd
 
 x-member: &member
@@ -6,6 +8,8 @@ x-member: &member
   restart: unless-stopped
   environment:
     ETCD_CONFIG_FILE: /etc/actcd/actcd.yaml
+    # For an hour from this time, an archive with restore-on-start may be missing, so that the cluster can begin.
+    ACTCD_INSTALLED_AT: ${ACTCD_INSTALLED_AT:-}
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

@@ -93,12 +93,18 @@ class Pod(threading.Thread):
         self.machine.mounts = [(sources[each["name"]], each["mountPath"], each.get("readOnly")) for each in mounts]
         return True
 
+    def _value_of(self, variable):
+        if "value" in variable:
+            return variable["value"]
+        source = variable["valueFrom"]["configMapKeyRef"]
+        return self.api("GET", f"configmaps/{source['name']}")["data"][source["key"]]
+
     def _run_container(self):
         container, machine = self.container, self.machine
         machine.environment = dict(IMAGE_ENVIRONMENT)
         for source in container.get("envFrom", ()):
             machine.environment |= {key: it.decode() for key, it in self._secret(source["secretRef"]["name"]).items()}
-        machine.environment |= {each["name"]: each["value"] for each in container.get("env", ())}
+        machine.environment |= {each["name"]: self._value_of(each) for each in container.get("env", ())}
         machine.start([*container.get("command", IMAGE_ENTRYPOINT), *container.get("args", ())])
         self._report(is_ready=False)
         if self.spec["restartPolicy"] == "Never":

@@ -4,8 +4,10 @@ import base64
 import json
 import re
 import shlex
+import shutil
 import ssl
 import sys
+import time
 from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
@@ -291,6 +293,46 @@ def test_an_earlier_moment_is_restored_in_running_pods(release):
     release.delete_volumes(*members)
     release.complete(3, without=members.values())
     assert_is_served("green")
+
+
+def test_only_the_installation_starts_without_an_archive(release):
+    def installed_at():
+        return release.api("GET", "configmaps/actcd")["data"]["installed-at"]
+
+    def status():
+        pod = release.kubelet.pods.get("actcd-0")
+        return pod.machine.execute("actcd", "cluster", "status", check=False).stdout if pod else ""
+
+    values = {**PLAIN, **ARCHIVE, "replicas": 1}
+    release.claim_archive()
+    release.upgrade(values)
+    members, first = release.complete(1), installed_at()
+    assert abs(int(first) - time.time()) < PATIENCE_S
+    release.upgrade({"config": {"log-level": "info"}})
+    assert installed_at() == first, "an upgrade does not renew it"
+    release.execute("actcd", f"--user=root:{release.password}", "put", "a", "precious")
+    archived = partial(release.execute, "actcd", "archive", "get", "/archive", "a", check=False)
+    wait_for(lambda: "precious" in archived().stdout, PATIENCE_S, "the key is archived")
+
+    release.helm("uninstall", "actcd")
+    wait_for(lambda: not release.kubelet.pods, PATIENCE_S, "the pods are deleted")
+    archive, data = (release.api("GET", f"persistentvolumeclaims/{it}") for it in ("archive", "data-actcd-0"))
+    mounted = release.folder / archive["metadata"]["uid"]
+    unmounted = mounted.rename(release.folder / "unmounted")
+    shutil.rmtree(release.folder / data["metadata"]["uid"])
+    release.upgrade(values)
+    assert installed_at() == "", "the volumes show an earlier installation"
+    wait_for(lambda: "finds no archive" in status(), PATIENCE_S, "the member waits")
+
+    shutil.copytree(unmounted, mounted, dirs_exist_ok=True)
+    release.complete(1, without=members.values())
+    with release.connect(release.endpoints()) as client:
+        assert client.get("a").text == "precious"
+
+
+def test_a_rendered_chart_declares_no_installation():
+    (config,) = of_kind("ConfigMap", rendered("archive.to=/archive,archive.options.restore-on-start=true"))
+    assert config["data"]["installed-at"] == ""
 
 
 def test_one_member_grows_gets_tls_and_outlasts_its_release(release):

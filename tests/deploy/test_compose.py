@@ -1,13 +1,16 @@
 """Compose reads the Compose file, and its services run as it describes them."""
 
 import json
+import re
 import shutil
 import signal
+import time
 from contextlib import ExitStack, closing
 
 import pytest
 
 from actcd import Client
+from actcd.extensions.archive_start import INSTALLED_VARIABLE
 from tests.deploy.machines import IMAGE_ENTRYPOINT, IMAGE_ENVIRONMENT, PATIENCE_S, Machine, run
 from tests.e2e.client_writer import ClientWriter
 from tests.e2e.harness import ROOT, wait_for
@@ -15,10 +18,23 @@ from tests.e2e.harness import ROOT, wait_for
 pytestmark = pytest.mark.deploy
 
 
+def project_in(folder):
+    return json.loads(run("docker-compose", "-f", folder / "compose.yaml", "config", "--format=json").stdout)
+
+
+def test_only_the_step_of_the_installation_declares_the_first_start(tmp_path):
+    def declared():
+        return {each["environment"][INSTALLED_VARIABLE] for each in project_in(folder)["services"].values()}
+
+    folder = shutil.copytree(ROOT / "deploy/compose", tmp_path / "compose", ignore=shutil.ignore_patterns(".env"))
+    assert declared() == {""}
+    run("sh", "-c", re.search(r"echo .*", (folder / "compose.yaml").read_text())[0], cwd=folder)
+    [installed_at] = declared()
+    assert abs(int(installed_at) - time.time()) < PATIENCE_S
+
+
 def test_the_services_found_a_cluster_and_replace_a_lost_volume(network, tmp_path):
-    project = json.loads(
-        run("docker-compose", "-f", ROOT / "deploy/compose/compose.yaml", "config", "--format=json").stdout
-    )
+    project = project_in(ROOT / "deploy/compose")
     services, machines = project["services"], {}
     assert len(project["volumes"]) == 2 * len(services) == 6
 

@@ -303,7 +303,7 @@ class RestoreOnStart(FirstStart):
 
     def prepare(self):
         place = self.lab.root / "saved"
-        options = {"to": place.as_uri(), "every-s": 0.1, "restore-on-start": True}
+        options = {"to": place.as_uri(), "every-s": 0.1, "restore-on-start": True, "start-anew": True}
         member = self.new_member(extensions=[{"actor": "actcd.extensions.archive:ArchiveActor", "options": options}])
         self.fill(member)
         member.up()

@@ -12,6 +12,21 @@ ConfigMap carries the decision to later upgrades. A chart that is only rendered 
 {{- end }}
 
 {{/*
+The time of the installation in seconds since 1970, or nothing. For an hour from then, restore-on-start accepts a missing
+archive. The ConfigMap carries it to later upgrades, so that one can correct a value before the first start. A chart that
+is only rendered cannot tell an installation from an upgrade.
+*/}}
+{{- define "actcd.installedAt" -}}
+{{- $name := include "actcd.name" . -}}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace $name -}}
+{{- dig "data" "installed-at" "" . -}}
+{{- else -}}
+{{- $hasVolume := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" $name) -}}
+{{- if and .Release.IsInstall (include "actcd.seesCluster" .) (not $hasVolume) }}{{ now | unixEpoch }}{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{/*
 Fails unless the values decide about TLS, or the release already runs without it. The chart generates no certificates,
 because each rendering would replace them. A dry run cannot see the release, and trusts that it is an upgrade.
 */}}

@@ -36,6 +36,9 @@ spec:
     {{- /* A variable instead of a flag, so that `actcd cluster` finds the file, too. */}}
     - name: ETCD_CONFIG_FILE
       value: /etc/actcd/config/actcd.yaml
+    - name: ACTCD_INSTALLED_AT
+      valueFrom:
+        configMapKeyRef: {name: {{ include "actcd.name" . }}, key: installed-at, optional: true}
     {{- with .Values.extraEnv }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

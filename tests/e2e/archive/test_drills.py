@@ -56,7 +56,7 @@ def lose_disk(server, objects, **options):
 def test_a_member_loses_its_disk_three_times(make_server, tmp_path):
     """It restores itself, starts anew, and then refuses to guess."""
     objects = Folder(tmp_path / "archive")
-    server = make_server(settings=settings(objects, restore_on_start=True))
+    server = make_server(settings=settings(objects, restore_on_start=True, start_anew=True))
     with Client(server.endpoint) as client:
         reaches(objects, client.put("a", "precious"))
     lose_disk(server, objects, restore_on_start=True, restore_bump_revision=1000)

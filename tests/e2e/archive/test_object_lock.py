@@ -61,7 +61,7 @@ def next_second():
 
 def test_an_archive_behind_delete_markers_and_new_versions_is_restored_as_the_page_says(s3, tmp_path):
     s3.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration=json.loads(blocks(PAGE, "json")[0]))
-    options = {"to": URL, "restore-on-start": True}
+    options = {"to": URL, "restore-on-start": True, "start-anew": True}
     settings = {"extensions": [{"actor": "actcd.extensions.archive:ArchiveActor", "options": options}]}
     with closing(Seats(tmp_path, settings)) as seats:
         seat = seats["a"]
@@ -78,11 +78,11 @@ def test_an_archive_behind_delete_markers_and_new_versions_is_restored_as_the_pa
         with pytest.raises(ArchiveError, match="contains no archive"):
             Archive(URL)
 
-        seat.settings["found-cluster"] = "never"
+        del options["start-anew"]
         seats.write_list("a")
         seat.launch()
-        seat.wait_for_log("found-cluster is never")
-        del seat.settings["found-cluster"]
+        seat.wait_for_log("restore-on-start finds no archive")
+        options["start-anew"] = True
         seats.write_list("a")
         seats.complete()
         with seats.client() as client:

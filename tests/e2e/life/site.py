@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import time
 from contextlib import ExitStack
 from http.client import HTTPConnection
 
@@ -37,7 +38,7 @@ class Site(ExitStack):
         super().__init__()
         self.is_full = is_full
         self.folder, self.archive, self.identity = folder, str(folder / "archive"), str(folder / "identity")
-        self.environment = {"ACTCD_ARCHIVE_IDENTITY": self.identity}
+        self.environment = {"ACTCD_ARCHIVE_IDENTITY": self.identity, "ACTCD_INSTALLED_AT": str(int(time.time()))}
         self.authority, key = Authority(folder / "pki"), pyrage.x25519.Identity.generate()
         (folder / "identity").write_text(str(key))
         (folder / "password").write_text(PASSWORD)

@@ -1,11 +1,13 @@
 """The messages of a member that has no data, beside an archive."""
 
+import time
+
 import pytest
 import structlog
 
 from actcd.archive.buckets.objects import Folder
 from actcd.extension import Founding, FoundingRefused
-from actcd.extensions.archive_start import guard_founding
+from actcd.extensions.archive_start import INSTALLATION_S, INSTALLED_VARIABLE, guard_founding
 from tests.support.archives import Source
 
 
@@ -29,3 +31,78 @@ def test_a_member_of_several_names_the_way_without_a_restore(tmp_path):
     message = refusal(tmp_path, "data/member/wal", member_count=3)
     assert "actcd member add" in message
     assert "--wal-dir" not in message
+
+
+@pytest.fixture
+def outcome(tmp_path, monkeypatch):
+    """Return a function that returns what a member with these options does beside the folder `archive`."""
+    monkeypatch.delenv(INSTALLED_VARIABLE, raising=False)
+
+    def outcome(*, restores, starts_anew=False):
+        restored = []
+        monkeypatch.setattr("actcd.extensions.archive_start._restore", lambda *_: restored.append(True))
+        founding = Founding(1, [], tmp_path, tmp_path, tmp_path, lambda: False, structlog.get_logger())
+        try:
+            guard_founding(founding, str(tmp_path / "archive"), restores=restores, bump=0, starts_anew=starts_anew)
+        except FoundingRefused as refused:
+            assert "set start-anew: true in the options of the archive" in str(refused)  # noqa: PT017 - for each one
+            return "refuses"
+        return "restores" if restored else "empty"
+
+    return outcome
+
+
+def make_archive(folder, state):
+    if state == "unmounted":
+        folder.mkdir()
+    elif state == "unreadable":
+        folder.touch()
+    elif state != "deleted":
+        source = Source(Folder(folder))
+        if state != "of an empty store":
+            source.write((b"a", b"1"))
+        source.save()
+        if state == "without its segments":
+            Folder(folder).delete(name for name, _ in Folder(folder).list() if not name.endswith(".json"))
+
+
+@pytest.mark.parametrize(
+    ("state", "plain", "anew", "restoring", "restoring_anew"),
+    [
+        ("deleted", "empty", "empty", "refuses", "empty"),
+        ("unmounted", "empty", "empty", "refuses", "empty"),
+        ("without its segments", "empty", "empty", "refuses", "empty"),
+        ("of an empty store", "empty", "empty", "empty", "empty"),
+        ("with data", "refuses", "empty", "restores", "restores"),
+        ("unreadable", "refuses", "empty", "refuses", "refuses"),
+    ],
+)
+def test_each_start_beside_each_archive(outcome, tmp_path, monkeypatch, state, plain, anew, restoring, restoring_anew):
+    make_archive(tmp_path / "archive", state)
+    assert [outcome(restores=False), outcome(restores=False, starts_anew=True)] == [plain, anew]
+    assert [outcome(restores=True), outcome(restores=True, starts_anew=True)] == [restoring, restoring_anew]
+    monkeypatch.setenv(INSTALLED_VARIABLE, str(int(time.time())))
+    assert [outcome(restores=False), outcome(restores=True)] == [plain, restoring_anew], "it overrules no data"
+
+
+NOW_S = 1_800_000_000
+
+
+@pytest.mark.parametrize(
+    ("installed_at", "expected"),
+    [
+        (f"{NOW_S - INSTALLATION_S + 1:.0f}", "empty"),
+        (f"{NOW_S - INSTALLATION_S:.0f}", "refuses"),
+        pytest.param(f"{NOW_S + 60}", "empty", id="the installer's clock is ahead"),
+        pytest.param(f"{NOW_S + INSTALLATION_S:.0f}", "refuses", id="a time to come is no lasting declaration"),
+        ("", "refuses"),
+        ("true", "refuses"),
+        ("nan", "refuses"),
+        ("9" * 400, "refuses"),
+    ],
+    ids=lambda text: text[:12],
+)
+def test_the_declaration_of_an_installation_lasts_an_hour(outcome, monkeypatch, installed_at, expected):
+    monkeypatch.setattr(time, "time", lambda: NOW_S)
+    monkeypatch.setenv(INSTALLED_VARIABLE, installed_at)
+    assert outcome(restores=True) == expected
