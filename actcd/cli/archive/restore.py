@@ -74,6 +74,8 @@ def _restore(given: Invocation) -> None:
 
 
 def _to_file(given: Invocation, url: str, path: Path, progress: Progress) -> None:
+    if str(path) == "-":
+        raise RestoreError("--snapshot-file cannot write to standard output: name a file")
     if path.exists():
         raise RestoreError(f"{path} exists: choose another name, or remove it")
     if not path.parent.is_dir():
