@@ -42,7 +42,7 @@ def expect_replaceable(path: Path) -> None:
             kind = _OTHER_KINDS.get(stat.S_IFMT(mode), "a device")
             raise FileExistsError(
                 errno.EEXIST,
-                f"is {kind}, and only a regular file can be replaced: remove it, or name a file",
+                f"is {kind}, and only a regular file can be replaced: choose another name, or move it away",
                 str(path),
             )
 
