@@ -84,6 +84,10 @@ def read_moment(text: str, now: datetime) -> int:
         raise BadMoment(f"{text!r} is not a time. Valid are for example {_EXAMPLES}") from error
 
 
+def is_now(text: str) -> bool:
+    return text.strip().lower() == "now"
+
+
 def _read(given: str, now: datetime) -> datetime:
     lower = given.lower()
     if lower in {"now", "yesterday"}:

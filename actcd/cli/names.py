@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -49,6 +50,11 @@ ALSO_OF_MEMBERS: Final = frozenset({"debug", "discovery-srv", "discovery-srv-nam
 COMMAND_NAMES: Final = frozenset({*MODULES, *TOOL_NAMES, "help", "version"})
 
 _REPLACEMENTS: Final = {"ls": "get --prefix --keys-only PREFIX", "set": "put KEY VALUE", "rm": "del KEY"}
+
+
+def has_etcds_name() -> bool:
+    """Return whether this program was started as etcdctl or etcdutl. Scripts for those rely on their defaults."""
+    return sys.argv[0].rpartition("/")[2] in {"etcdctl", "etcdutl"}
 
 
 def replacement_hint(word: str) -> str:

@@ -56,6 +56,7 @@ class RevisionCheck:
         self,
         cluster_id: int,
         local: MemberId,
+        restored_revision: int,
         agreed: Future[None],
         replies: PendingReplies,
         reads: ReadIndexQueue[Callable[[], None]],
@@ -66,6 +67,7 @@ class RevisionCheck:
     ) -> None:
         self._cluster_id = cluster_id
         self._local = local
+        self._restored_revision = restored_revision
         self._agreed = agreed
         self._replies = replies
         self._reads = reads
@@ -141,7 +143,7 @@ class RevisionCheck:
 
     def _on_last_read(self, attempt: _Attempt, before: int, peer: int, is_linearizable: bool, after: int) -> None:
         member = attempt.member
-        reads = RevisionReads(before, peer, after, is_linearizable)
+        reads = RevisionReads(before, peer, after, is_linearizable, self._restored_revision)
         self._revisions[self._local] = after
         self._revisions[member] = peer
         if not reads.differ:

@@ -251,7 +251,10 @@ class Archive:
 
 
 class LastStates(Archive):
-    """An archive of which only the last state of a timeline is read, so that its old changes are not listed."""
+    """An archive of which only the last state of a timeline is read, so that its old changes are not listed.
+
+    It can miss a former writer's late upload (timelines/recent.py), so no restore uses it.
+    """
 
     _lists_all = False
 

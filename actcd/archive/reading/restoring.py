@@ -47,8 +47,25 @@ class OldUsers(ArchiveError):
     """The keys of a state can be restored, but not its users and roles."""
 
 
+class CorruptBase(ArchiveError):
+    """The base of a state was taken while its cluster had the alarm CORRUPT."""
+
+
+class _Doubts(NamedTuple):
+    """Reasons to refuse a state, unless the operator accepts them. Each is empty if it does not apply."""
+
+    old_users: str
+    corrupt: str
+
+
 def prepare(
-    archive: Archive, point: Point, folder: Path, progress: ReportProgress, *, accepts_old_users: bool = False
+    archive: Archive,
+    point: Point,
+    folder: Path,
+    progress: ReportProgress,
+    *,
+    accepts_old_users: bool = False,
+    accepts_corrupt: bool = False,
 ) -> Plan:
     """Read and check the segments of the state at *point*, with temporary copies in *folder*.
 
@@ -56,19 +73,26 @@ def prepare(
     the last state before it, if there are none.
     """
     copies = Copies(archive.objects, folder, progress)
-    plan, old_users = archive.listing.again(lambda: _prepare(archive, point, copies, progress))
-    if old_users and not accepts_old_users:
-        raise OldUsers(
-            f"{old_users}. With --accept-old-users, the keys are restored with earlier users and roles, and "
-            "authentication may be off"
-        )
-    if old_users:
-        warning = f"{old_users}; users, roles and whether authentication is on are those of an earlier moment"
-        return plan._replace(warnings=(*plan.warnings, warning))
-    return plan
+    plan, doubts = archive.listing.again(lambda: _prepare(archive, point, copies, progress))
+    warnings = list(plan.warnings)
+    if doubts.corrupt:
+        if not accepts_corrupt:
+            raise CorruptBase(
+                f"{doubts.corrupt}, so its keys may be wrong. Choose an earlier state with --revision or --at, or "
+                "restore this one with --accept-corrupt"
+            )
+        warnings.append(f"{doubts.corrupt}: check the data")
+    if doubts.old_users:
+        if not accepts_old_users:
+            raise OldUsers(
+                f"{doubts.old_users}. With --accept-old-users, the keys are restored with the users and roles that "
+                "the archive has, and authentication may be off"
+            )
+        warnings.append(f"{doubts.old_users}; check the users, the roles and whether authentication is on")
+    return plan._replace(warnings=tuple(warnings))
 
 
-def _prepare(archive: Archive, point: Point, copies: Copies, progress: ReportProgress) -> tuple[Plan, str]:
+def _prepare(archive: Archive, point: Point, copies: Copies, progress: ReportProgress) -> tuple[Plan, _Doubts]:
     timeline = archive.timeline(point.timeline)
     archive.listing.check_overlap(timeline, point.revision)
     faults: dict[Entry, str] = {}
@@ -92,13 +116,14 @@ def _prepare(archive: Archive, point: Point, copies: Copies, progress: ReportPro
     else:
         auth, old_users = _auth(archive, timeline, point, copies)
         if not old_users and (foreign := _foreign_auth(timeline, point, cover.changes, copies)):
-            warnings.append(
+            old_users = (
                 f"the writer of revision {point.revision} had not seen the users and roles of {foreign.path}, so "
-                "they may be those of a copy of the cluster: check them"
+                "they may be those of a copy of the cluster"
             )
     segments = [copies.segment(each) for each in (cover.base, *cover.changes)]
+    corrupt = ""
     if any(AlarmMember.FromString(key).alarm == CORRUPT for key, _ in segments[0].bucket(ALARM)):
-        warnings.append(f"the source had the alarm CORRUPT at revision {cover.base.last_revision}: check the data")
+        corrupt = f"the source had the alarm CORRUPT when the base of revision {cover.base.last_revision} was taken"
     size, after = Size(0, 0, 0), 0
     row_count = sum(segment.row_count for segment in segments)
     for segment in segments:
@@ -106,7 +131,8 @@ def _prepare(archive: Archive, point: Point, copies: Copies, progress: ReportPro
             segment, after + 1, point.revision, size, lambda done: progress("revisions read", done, row_count)
         )
         after = segment.last_revision
-    return Plan(point, State(point.revision, segments[0], segments[1:], auth), size, tuple(warnings)), old_users
+    state = State(point.revision, segments[0], segments[1:], auth)
+    return Plan(point, state, size, tuple(warnings)), _Doubts(old_users, corrupt)
 
 
 def _auth(archive: Archive, timeline: Timeline, point: Point, copies: Copies) -> tuple[dict[str, Items], str]:

@@ -1,7 +1,7 @@
 """The state that --at, --revision or --before-delete select, and the check that the archive reaches it.
 
-If a running cluster has revisions that the archive lacks, and they can change the answer, a command waits for the
-writer and then refuses. Without a cluster to compare with, as in a disaster, it only prints a note.
+If the archive may lack changes before a time, a restore waits for the writer and then refuses. `now` and
+--before-delete are refused only if a running cluster has such changes, because in a disaster no archive reaches them.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import ColdObject, NoSuchObject
-from actcd.archive.moments import show_moment
+from actcd.archive.moments import is_now, milliseconds, show_moment
 from actcd.archive.timelines.identity import Refused, read_identity
 from actcd.archive.timelines.writer_lock import STALE_S
 from actcd.cli.archive.common import AT, BEFORE_DELETE, REVISION, TIMELINE, moment, other_timelines, print_note
@@ -19,7 +19,8 @@ from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.core.membership.succession import are_related
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Callable, Iterable, Iterator
+    from datetime import datetime
 
     from actcd.archive.reading.archive import Archive, Moment
     from actcd.archive.reading.points import Point
@@ -56,13 +57,22 @@ def chosen_point(archive: Archive, given: Invocation, cluster_revision: int = 0)
     if isinstance(at, int):
         if at <= cluster_revision:
             _await_revision(archive, at)
-    elif at and cluster_revision:
-        if archive.point(at).complete_ms:
-            _await_revision(archive, cluster_revision)
-        point = archive.point(at)
-        if point.revision < cluster_revision and (point.complete_ms or point.unsure_until):
-            raise _refusal(given, point, _not_reached(point, cluster_revision), "state before that moment")
+    elif at and (cluster_revision or not is_now(given[AT])):
+        _check_reached(archive, given, at, cluster_revision)
     return noted_points(archive, at)[0]
+
+
+def _check_reached(archive: Archive, given: Invocation, at: datetime, cluster_revision: int) -> None:
+    """Raise CommandError if the store may have had another state *at* that time than the archive has."""
+    if archive.point(at).complete_ms:
+        if cluster_revision:
+            _await_revision(archive, cluster_revision)
+        else:
+            _await_writer(archive, "that moment", lambda line: line.complete_ms >= milliseconds(at))
+    point = archive.point(at)
+    has_all = 0 < cluster_revision <= point.revision
+    if (point.complete_ms or point.unsure_until) and not has_all:
+        raise _refusal(given, point, _not_reached(point, cluster_revision), "state before that moment")
 
 
 def noted_points(archive: Archive, *moments: Moment | None) -> list[Point]:
@@ -136,18 +146,20 @@ def _lack_after(line: Line, revision: int, cluster_revision: int) -> str:
 
 
 def _await_revision(archive: Archive, revision: int) -> None:
-    """Wait until the archive has *revision*, unless its writer is overdue."""
+    _await_writer(archive, f"revision {revision}", lambda line: line.timeline.last_revision >= revision)
+
+
+def _await_writer(archive: Archive, what: str, has_it: Callable[[Line], bool]) -> None:
+    """Wait until the newest timeline *has_it*, unless its writer is overdue."""
     asked_ms, is_noted = time.time() * 1000, False
-    while (line := archive.listing.candidates[-1]).timeline.last_revision < revision:
+    while not has_it(line := archive.listing.candidates[-1]):
         interval_s = line.claim.within_s if line.claim and not line.claim.is_released else 0
         left_s = min(max(interval_s, STALE_S), _WAIT_S_MAX) - _age_s(line)
         # A writer that has passed the time of the request without this revision archives another store.
         if left_s < 0 or line.complete_ms > asked_ms + STALE_S * 1000:
             return
         if not is_noted:
-            print_note(
-                f"waiting for the writer to archive revision {revision}; the last is {line.timeline.last_revision}"
-            )
+            print_note(f"waiting for the writer to archive {what}; the last revision is {line.timeline.last_revision}")
             is_noted = True
         time.sleep(1.0)
         archive.listing.refresh()
@@ -159,10 +171,10 @@ def _age_s(line: Line) -> float:
 
 def _not_reached(point: Point, cluster_revision: int) -> str:
     if point.complete_ms:
+        cluster = f", and the cluster has revision {cluster_revision}" if cluster_revision else ""
         return (
             f"the archive does not reach that moment: timeline {point.timeline} ends at "
-            f"{show_moment(point.complete_ms)} with revision {point.revision}, and the cluster has revision "
-            f"{cluster_revision}"
+            f"{show_moment(point.complete_ms)} with revision {point.revision}{cluster}"
         )
     return (
         f"the archive was interrupted at that moment, so the state then was one of the revisions {point.revision} "

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import sys
+from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.archive.moments import show_moment
 from actcd.archive.reading.restoring import prepare, write_snapshot
@@ -18,7 +19,7 @@ from actcd.cli.archive.common import (
     URL,
     described,
     filled_option,
-    opened_for_state,
+    opened,
     place,
     print_note,
     reported,
@@ -30,9 +31,11 @@ from actcd.cli.data.restore import restore
 from actcd.cli.tools.commands import Command, switch
 from actcd.cli.tools.output import Progress, put_line
 from actcd.cli.tools.restoring import (
+    BUMP,
     BUMP_FLAGS,
     DATA_DIR,
     INITIAL_CLUSTER,
+    MARK,
     MEMBER_FLAGS,
     put_restored,
     restore_options,
@@ -51,9 +54,14 @@ from actcd.wal.errors import WalError
 if TYPE_CHECKING:
     from actcd.archive.reading.archive import Archive
     from actcd.archive.reading.restoring import Plan
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.tools.commands import Invocation, Option
 
-OLD_USERS = switch("accept-old-users", "Restore the keys even if the archive has only earlier users and roles")
+OLD_USERS = switch(
+    "accept-old-users", "Restore the keys even if the archive has only earlier users and roles, or those of a copy"
+)
+CORRUPT = switch("accept-corrupt", "Restore even from a base that was taken while the cluster had the alarm CORRUPT")
+STATE_FLAGS: Final[tuple[Option[Any], ...]] = (AT, REVISION, BEFORE_DELETE, TIMELINE, IDENTITY, OLD_USERS, CORRUPT)
+"""The flags that `chosen_state` needs."""
 _SNAPSHOT_FILE = filled_option(
     "snapshot-file",
     "Create a snapshot instead of a data directory, for 'etcdutl snapshot restore'",
@@ -66,6 +74,11 @@ def _restore(given: Invocation) -> None:
     url, _ = place(given)
     if given[_SNAPSHOT_FILE] and given[DATA_DIR]:
         raise CommandError("--snapshot-file and --data-dir exclude each other", EXIT_BAD_ARGUMENTS)
+    if given[_SNAPSHOT_FILE] and (given[BUMP] or given[MARK]):
+        raise CommandError(
+            "a snapshot keeps its revision: give --bump-revision and --mark-compacted to the command that restores it",
+            EXIT_BAD_ARGUMENTS,
+        )
     with reported(BoltError, FileLocked, RestoreError, StorageError, WalError), Progress() as progress:
         if given[_SNAPSHOT_FILE]:
             _to_file(given, url, Path(given[_SNAPSHOT_FILE]), progress)
@@ -79,7 +92,7 @@ def _to_file(given: Invocation, url: str, path: Path, progress: Progress) -> Non
     if not path.parent.is_dir():
         raise RestoreError(f"the folder {path.parent} does not exist")
     with unfinished_folder(path.parent) as folder:
-        plan = _prepared(given, url, folder, path, progress)
+        plan = _prepared(given, opened(url, given), folder, path, progress)
         size_bytes = save_state(plan, folder / "snapshot", progress)
         put_in_place(folder / "snapshot", path, rename_to_new)
     put_line(f"saved {described(plan.point)} as {path}: {human_size(size_bytes)}")
@@ -87,10 +100,13 @@ def _to_file(given: Invocation, url: str, path: Path, progress: Progress) -> Non
 
 def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
     options = restore_options(given, Path(), skip_hash_check=False)
+    archive = opened(url, given)
+    if options.revision_bump is None:  # a given number counts from the restored revision, as in etcdutl
+        options = replace(options, seen_revision=max(each.last_revision for each in archive.catalog.timelines))
     plans: list[Plan] = []
 
     def make_snapshot(folder: Path) -> Path:
-        plans.append(_prepared(given, url, folder, options.data_dir, progress))
+        plans.append(_prepared(given, archive, folder, options.data_dir, progress))
         save_state(plans[0], folder / "snapshot", progress)
         return folder / "snapshot"
 
@@ -102,7 +118,9 @@ def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
     if "," in given[INITIAL_CLUSTER]:
         # The revision alone would select later users and roles.
         same = f'--at "{show_moment(point.requested_ms)}"' if point.requested_ms else f"--revision {point.revision}"
-        print_note(f"restore the other members with --timeline {point.timeline} {same}, too")
+        # A member that is restored late may find the timeline of the others, and would rise above that.
+        bump = restored.revision_bump
+        print_note(f"restore the other members with --timeline {point.timeline} {same} --bump-revision {bump}, too")
 
 
 def chosen_state(
@@ -112,15 +130,15 @@ def chosen_state(
     point = chosen_point(archive, given, cluster_revision)
     if len(archive.listing.lines) > 1:
         sys.stderr.writelines(f"note: {line}\n" for line in archive.listing.lines)
-    plan = prepare(archive, point, folder, progress, accepts_old_users=given[OLD_USERS])
+    plan = prepare(archive, point, folder, progress, accepts_old_users=given[OLD_USERS], accepts_corrupt=given[CORRUPT])
     progress.clear()
     for warning in plan.warnings:
         sys.stderr.write(f"warning: {warning}\n")
     return plan
 
 
-def _prepared(given: Invocation, url: str, folder: Path, target: Path, progress: Progress) -> Plan:
-    plan = chosen_state(opened_for_state(url, given), given, folder, progress)
+def _prepared(given: Invocation, archive: Archive, folder: Path, target: Path, progress: Progress) -> Plan:
+    plan = chosen_state(archive, given, folder, progress)
     point, size = plan.point, plan.size
     put_line(
         f"restoring {described(point)} to {target}: {size.key_count} keys, {size.row_count} revisions of keys, "
@@ -142,12 +160,12 @@ def save_state(plan: Plan, path: Path, progress: Progress) -> int:
 RESTORE = Command(
     "restore",
     "Create the data directory of a new cluster with the state at any archived moment.\n\nBy default this is the "
-    "last one. Revisions, leases, users and roles are those of the source. For several members, run it once for each, "
-    "with its --name and URLs and the same --initial-cluster and moment. An existing directory or file is never "
-    "changed.",
+    "last one. Leases, users and roles are those of the source. The revision is raised, and earlier ones count as "
+    "compacted, so that clients read everything again. For several members, run it once for each, with its --name and "
+    "URLs and the same --initial-cluster and moment. An existing directory or file is never changed.",
     _restore,
     (URL,),
-    (AT, REVISION, BEFORE_DELETE, TIMELINE, IDENTITY, OLD_USERS, _SNAPSHOT_FILE, *MEMBER_FLAGS, *BUMP_FLAGS),
+    (*STATE_FLAGS, _SNAPSHOT_FILE, *MEMBER_FLAGS, *BUMP_FLAGS),
     examples=(
         "actcd archive restore s3://backup/etcd --data-dir new.etcd",
         'actcd archive restore s3://backup/etcd --data-dir new.etcd --at "2026-12-23 10:15"',

@@ -4,24 +4,15 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.archive.buckets.places import read_place
 from actcd.archive.format import catalog
 from actcd.archive.moments import show_moment
 from actcd.archive.writing.takeover import predecessor_in
-from actcd.cli.archive.common import (
-    AT,
-    BEFORE_DELETE,
-    IDENTITY,
-    REVISION,
-    TIMELINE,
-    checked_url,
-    described,
-    opened_for_state,
-)
+from actcd.cli.archive.common import checked_url, described, filled_option, opened
 from actcd.cli.archive.points import is_foreign, owner_of
-from actcd.cli.archive.restore import OLD_USERS, chosen_state, save_state
+from actcd.cli.archive.restore import STATE_FLAGS, chosen_state, save_state
 from actcd.cli.data.recover import save_stopped, shortcomings
 from actcd.cli.tools.commands import BadArguments, switch
 from actcd.cli.tools.offline import NotUsable
@@ -33,13 +24,15 @@ from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extens
 from actcd.inputs.paths import read_path
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Invocation, Option
+    from actcd.cli.tools.commands import Invocation
     from actcd.config.schema import Config
     from actcd.core.seats.recovery import Predecessor
 
 _SKIP_HASH = switch("skip-hash-check", "Accept a snapshot without a hash, such as a copied database of etcd")
-_ARCHIVE_FLAGS: Final[tuple[Option[Any], ...]] = (AT, REVISION, BEFORE_DELETE, TIMELINE, IDENTITY, OLD_USERS)
-BACKUP_FLAGS: Final = (*_ARCHIVE_FLAGS, _SKIP_HASH)
+_FROM_CLUSTER = filled_option(
+    "from-cluster", "The id of the backup's cluster. With --yes, it is needed if that is another cluster", "ID"
+)
+BACKUP_FLAGS: Final = (*STATE_FLAGS, _SKIP_HASH, _FROM_CLUSTER)
 
 
 class Backup(NamedTuple):
@@ -52,8 +45,11 @@ class Backup(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: Path) -> Backup:
-    """Return the backup that replaces the *seated* data, with temporary files in *folder*. Raises ArchiveError."""
+def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: Path, *, will_ask: bool) -> Backup:
+    """Return the backup that replaces the *seated* data, with temporary files in *folder*. Raises ArchiveError.
+
+    *will_ask* is whether a person will read the warnings, and confirm the restore.
+    """
     (source,), warnings = given.words, list[str]()
     path, snapshot, cluster_ids = Path(read_path(source, is_written=False)), folder / "snapshot", seated.cluster_ids
 
@@ -65,13 +61,17 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
             warnings.append("The archive's cluster counts as lost, so this one may continue its archive.")
         return found
 
-    def warn_if_foreign(what: str, owner_id: int, own: Predecessor | None) -> None:
+    def check_source(what: str, owner_id: int, own: Predecessor | None) -> None:
         own_ids = cluster_ids or (own.cluster_ids if own else ())
-        if is_foreign(owner_id, own_ids):
-            warnings.append(
-                f"WARNING: this is {what} of another cluster, {owner_id:x}. These members belong to the cluster "
-                f"{own_ids[0]:x}. Continue only if they are to get that cluster's data."
+        _check_named_cluster(given, owner_id)
+        if not is_foreign(owner_id, own_ids):
+            return
+        fact = f"this is {what} of another cluster, {owner_id:x}. These members belong to the cluster {own_ids[0]:x}"
+        if not will_ask and not given[_FROM_CLUSTER]:
+            raise NotUsable(
+                f"{fact}. Nothing was changed. If they are to get that cluster's data, add --from-cluster={owner_id:x}"
             )
+        warnings.append(f"WARNING: {fact}. Continue only if they are to get that cluster's data.")
 
     def configured() -> Predecessor | None:
         extensions = []
@@ -83,22 +83,23 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
         return find_predecessor(extensions, cluster_ids, lambda: False, lambda error: warnings.append(f"{error}."))
 
     is_data_dir = bool(source) and (path / "member").is_dir()
-    if (is_data_dir or path.is_file()) and (flags := [option.name for option in _ARCHIVE_FLAGS if given[option]]):
+    if (is_data_dir or path.is_file()) and (flags := [option.name for option in STATE_FLAGS if given[option]]):
         raise BadArguments(f"--{flags[0]} needs an archive, and {source} has only one state")
     if is_data_dir:
         data = SeatFolder(path, config.member.wal_dir if path.samefile(config.member.data_dir) else "")
         warnings += shortcomings(saved := save_stopped(data, snapshot, config), data)
         cluster = unless_running(own := configured())
-        warn_if_foreign("the data", saved.cluster_id, own)
+        check_source("the data", saved.cluster_id, own)
         text = f"the data in {path.absolute()} (cluster {saved.cluster_id:x}, {_last_written(*data.wal.glob('*.wal'))})"
         return Backup(snapshot, text, cluster=cluster, warnings=tuple(warnings))
     if path.is_file():
+        _check_named_cluster(given, 0)
         text = f"the snapshot {path.absolute()} (cluster not recorded, {_last_written(path)})"
         return Backup(path, text, given[_SKIP_HASH], unless_running(configured()), tuple(warnings))
     url = checked_url(source)
     if local := read_place(url).folder:
         check_archive_folder(Path(local))
-    archive = opened_for_state(url, given)
+    archive = opened(url, given)
     owner_id = owner_of(archive)
     with Progress() as progress:
         plan = chosen_state(
@@ -110,11 +111,20 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
         warnings.append("The archive's cluster runs elsewhere. This one becomes a copy, which the archive refuses.")
     origin = archive.listing.line(plan.point.timeline).origin
     source_id = (origin and origin.cluster_id) or owner_id  # a restore or an adoption changes the id
-    warn_if_foreign("the archive", source_id, own)
+    check_source("the archive", source_id, own)
     known = f"{source_id:x}" if source_id else "not recorded"
     place = Path(local).absolute() if local else archive.objects.url
     text = f"the archive {place} (cluster {known}, {described(plan.point)})"
     return Backup(snapshot, text, cluster=cluster, warnings=tuple(warnings))
+
+
+def _check_named_cluster(given: Invocation, cluster_id: int) -> None:
+    """Raise NotUsable if --from-cluster names another cluster than the backup's; 0 if that is not recorded."""
+    named = given[_FROM_CLUSTER]
+    if named and not cluster_id:
+        raise NotUsable("this backup does not record its cluster: leave out --from-cluster")
+    if named and named.lower().lstrip("0") != f"{cluster_id:x}":
+        raise NotUsable(f"this is a backup of the cluster {cluster_id:x}, but --from-cluster names {named}")
 
 
 def _last_written(*files: Path) -> str:

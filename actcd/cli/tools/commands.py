@@ -7,14 +7,13 @@ among the words and the names of commands, and ``--`` before words that begin wi
 
 from __future__ import annotations
 
-import sys
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import groupby
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
-from actcd.cli.names import completed, first_word_at
+from actcd.cli.names import completed, first_word_at, has_etcds_name
 from actcd.config.arguments import Flag, split_arguments
 from actcd.config.arguments import Word as ArgumentWord
 from actcd.config.booleans import parse_bool
@@ -264,7 +263,7 @@ def _read_inputs(command: Command, words: list[str], values: dict[str, Any]) -> 
         try:
             return read_input(kind, value)
         except BadInput as error:
-            if sys.argv[0].rpartition("/")[2] in {"etcdctl", "etcdutl"}:
+            if has_etcds_name():
                 return value  # scripts for etcd rely on any path and prefix
             shown = f" {without_secrets(value)}" if kind in PATHS else ""
             raise BadArguments(f"{name}{shown}: {error}") from None

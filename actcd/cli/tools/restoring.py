@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from actcd.cli.data.restore import RestoreOptions
 from actcd.cli.data.store_size import put_size
+from actcd.cli.names import has_etcds_name
 from actcd.cli.tools.commands import BadArguments, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.config.errors import BadValue
@@ -34,18 +35,39 @@ TOKEN = text_option(
 )
 PEER_URLS = text_option("initial-advertise-peer-urls", "URLs of this member for the others", DEFAULT_PEER_URLS, "URL")
 BUMP = number_option(
-    "bump-revision", "Number by which the revision is raised, so that clients that saw later ones notice the restore"
+    "bump-revision",
+    "Raise the revision by exactly this number; 0 keeps the revisions and their history. By default, it is raised "
+    "above any that clients can have seen, so that they notice the restore",
 )
-MARK = switch("mark-compacted", "Compact all revisions below the raised one (required with --bump-revision)")
+MARK = switch("mark-compacted", "Compact all revisions below the raised one. Only the name etcdutl needs this flag")
 
 MEMBER_FLAGS: Final[tuple[Option[Any], ...]] = (DATA_DIR, WAL_DIR, NAME, INITIAL_CLUSTER, TOKEN, PEER_URLS)
 BUMP_FLAGS: Final[tuple[Option[Any], ...]] = (BUMP, MARK)
 
 
+def bump_of(given: Invocation) -> int | None:
+    """Return the value of --bump-revision; None without that flag."""
+    if BUMP not in given:
+        return None
+    return given[BUMP]
+
+
+def _marked_bump(given: Invocation) -> int | None:
+    """Return `bump_of`, or etcdutl's default under its name. Raises BadArguments if --mark-compacted contradicts it."""
+    if has_etcds_name():
+        if bool(given[BUMP]) != given[MARK]:
+            raise BadArguments("--mark-compacted required if --bump-revision > 0")
+        return given[BUMP]
+    bump = bump_of(given)
+    if MARK in given and given[MARK] != (bump != 0):
+        raise BadArguments(
+            "leave out --mark-compacted: a restore compacts the earlier revisions, except with --bump-revision=0"
+        )
+    return bump
+
+
 def restore_options(given: Invocation, snapshot: Path, *, skip_hash_check: bool) -> RestoreOptions:
     """Return the options in the flags.  Raises BadArguments."""
-    if bool(given[BUMP]) != given[MARK]:
-        raise BadArguments("--mark-compacted required if --bump-revision > 0")
     data_dir = Path(given[DATA_DIR] or f"{given[NAME]}.etcd")
     try:
         return RestoreOptions(
@@ -57,7 +79,7 @@ def restore_options(given: Invocation, snapshot: Path, *, skip_hash_check: bool)
             initial_cluster_token=given[TOKEN],
             initial_advertise_peer_urls=parse_urls(given[PEER_URLS]),
             skip_hash_check=skip_hash_check,
-            revision_bump=given[BUMP],
+            revision_bump=_marked_bump(given),
         )
     except BadValue as error:
         raise BadArguments(str(error)) from error

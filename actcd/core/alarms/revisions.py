@@ -12,8 +12,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 RESTORE_ONE_FILE: Final = (
-    "stop all members, move their data directories aside, and restore the same file with the same --bump-revision for "
-    "each of them"
+    "stop all members, move their data directories aside, and restore the same file for each of them, with the same "
+    "--bump-revision. Its default is 1000000000 in actcd, and 0 in etcdutl"
 )
 
 
@@ -25,11 +25,15 @@ class RevisionReads(NamedTuple):
     after: int
     is_peer_linearizable: bool
     """False for an etcd, whose revision may be lower because it lags. This member's reads are always linearizable."""
+    restored: int = 0
+    """The revision at which this member was restored. A peer that lags has at least that, or else an empty store."""
 
     @property
     def differ(self) -> bool:
         """Whether the same entries have led to different revisions."""
-        return self.peer > self.after or (self.is_peer_linearizable and self.peer < self.before)
+        if self.is_peer_linearizable:
+            return not self.before <= self.peer <= self.after
+        return self.peer > self.after or 1 < self.peer < self.restored
 
     @property
     def needs_hashes(self) -> bool:

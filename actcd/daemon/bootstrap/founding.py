@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.daemon.bootstrap.errors import BootstrapError
+from actcd.daemon.bootstrap.restored_revision import RESTORED_REVISION
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import exists, files_in
@@ -54,6 +55,8 @@ def consult_extensions(
             for file in (new_dir / "member" / "snap").iterdir():
                 file.replace(directory.snap / file.name)
             sync_path(directory.snap)
+            if exists(new_dir / RESTORED_REVISION):  # an extension may create its data in another way
+                (new_dir / RESTORED_REVISION).replace(directory.path / RESTORED_REVISION)
             (new_dir / "member" / "db").replace(directory.db)
             sync_path(directory.member)
     if exists(restored_wal):  # last, because the log decides whether there is data; also after a crash right before

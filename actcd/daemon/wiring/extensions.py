@@ -15,7 +15,7 @@ from actcd.actors.messages.extension_config import Configure
 from actcd.actors.messages.extension_supervisor import StartExtensions
 from actcd.actors.messages.serve import SetExtensions
 from actcd.actors.runtime.address import Delivery
-from actcd.daemon.bootstrap.restored_revision import restored_revision
+from actcd.daemon.bootstrap.restored_revision import inherited_revision
 from actcd.services.extension_routes import ExtensionRoutes, Guard
 
 if TYPE_CHECKING:
@@ -99,7 +99,7 @@ class ExtensionActors:
         return ExtensionSpec(
             ExtensionInfo(
                 name=extension.name,
-                origin=Origin(wiring.cluster_id, restored_revision(wiring.config.member.data_dir)),
+                origin=Origin(wiring.cluster_id, inherited_revision(wiring.config.member.data_dir)),
                 random=Random(env.random.getrandbits(64)),
                 directory=self.directory,
                 options=extension.options,

@@ -79,7 +79,7 @@ class RangeCache:
         self._forgotten = WriteEnd(*EVERYTHING, 0, 0.0)
         """Summary of all earlier writes, for the range of all keys."""
         self.rules = 0
-        """Number of permission changes so far.  A read remembers it when it begins, and passes it to `add`."""
+        """Number of calls of `clear` so far.  A read remembers it when it begins, and passes it to `add`."""
 
     def __len__(self) -> int:
         return len(self._entries)
@@ -151,9 +151,17 @@ class RangeCache:
         self._compacted = max(self._compacted, revision)
 
     def clear(self) -> None:
-        """Remove all entries, because permissions have changed."""
+        """Remove all entries, as when permissions have changed."""
         self.rules += 1  # responses to reads in flight are not cached
         self._drop_all(list(self._entries))
+
+    def forget_store(self) -> None:
+        """Remove all entries and the compacted revision, because the store may have gone back.
+
+        Neither the cluster's id nor its revision need show that, but it always ends the connections to the members.
+        """
+        self.clear()
+        self._compacted = -1
 
     def _may_lack_write(self, read_at: int, key: bytes, end: bytes) -> bool:
         now_s = self._now_s()

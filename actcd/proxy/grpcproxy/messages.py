@@ -50,6 +50,12 @@ class ListEndpoints(NamedTuple):
     reply_to: Address[Reply]
 
 
+class FollowConnections(NamedTuple):
+    """Send Connected to *tell* from now on."""
+
+    tell: Address[Connected]
+
+
 class CancelCall(NamedTuple):
     """Cancel the call of a Forward."""
 
@@ -98,6 +104,7 @@ class CloseStream(NamedTuple):
 UpstreamMessage = (
     Forward
     | ListEndpoints
+    | FollowConnections
     | CancelCall
     | OpenStream
     | SendMessage
@@ -110,6 +117,10 @@ UpstreamMessage = (
 )
 
 # -- from UpstreamActor ----------------------------------------------------------------------------------------------
+
+
+class Connected(NamedTuple):
+    """There is a new connection to a member. No response has come from it yet."""
 
 
 class StreamOpened(NamedTuple):
@@ -199,4 +210,6 @@ class ProxyMembersUpdate(NamedTuple):
     proxies: tuple[tuple[str, str], ...]
 
 
-FrontMessage = Reply | Frames | Finish | ProxyMembersUpdate | StreamEvent | Tick | Collect | StartServing | Drain
+FrontMessage = (
+    Reply | Connected | Frames | Finish | ProxyMembersUpdate | StreamEvent | Tick | Collect | StartServing | Drain
+)
