@@ -93,8 +93,8 @@ class ArchiveOptions:
     keep_weekly_days: float = _KEPT.weekly
     restore_on_start: bool = False
     """Whether a single member without data, or the first of empty seats, restores the last state of the archive."""
-    restore_bump_revision: int = 0
-    """By how much `restore_on_start` raises the revision, for clients that may have seen later ones."""
+    restore_bump_revision: int | None = None
+    """The value of --bump-revision for `restore_on_start`. By default, the revision rises as in any restore."""
     start_anew: bool = False
     """Whether a member without data may found an empty cluster although the archive has data."""
 
@@ -114,7 +114,7 @@ class ArchiveOptions:
         vars(self).update(to=place.resolved(options_working_dir()))
         if self.every_s <= 0 or self.base_every_s <= 0:
             raise ValueError("every-s and base-every-s must be more than 0")
-        if not all(each >= 0 for each in (*self.policy, self.restore_bump_revision)):  # also refuses NaN
+        if not all(each >= 0 for each in (*self.policy, self.restore_bump_revision or 0)):  # also refuses NaN
             raise ValueError("the keep options and restore-bump-revision must not be negative or NaN")
         if self.policy != _KEPT and not self.prune:
             raise ValueError("the keep options need prune: true")

@@ -28,7 +28,7 @@ _POLL_S: Final = 0.2
 _ANEW: Final = "To start an empty cluster, set start-anew: true in the options of the archive"
 
 
-def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int) -> None:
+def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int | None) -> None:
     """Return if the archive at *url* has no keys, or was restored. Raises FoundingRefused."""
     folders = {"data-dir": founding.data_dir}
     if (wal_dir := founding.new_wal_dir.parent) != founding.data_dir / "member" / "wal":
@@ -92,10 +92,10 @@ def _sleep(given_up: Callable[[], bool], length_s: float) -> None:
     time.sleep(length_s)
 
 
-def _restore(founding: Founding, url: str, bump: int) -> None:
+def _restore(founding: Founding, url: str, bump: int | None) -> None:
     """Run `actcd archive restore`, in a process of its own, which returns its memory."""
     folders = (f"--data-dir={founding.new_data_dir}", f"--wal-dir={founding.new_wal_dir}")
-    bumping = (f"--bump-revision={bump}", "--mark-compacted") if bump else ()
+    bumping = () if bump is None else (f"--bump-revision={bump}",)
     words = ("archive", "restore", *folders, *founding.restore_flags, *bumping, "--", url)
     founding.logger.info("restoring the archive, because this member has no data", url=url)
     ours, its = socket.socketpair()  # communicate() would close a pipe of Popen
