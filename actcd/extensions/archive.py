@@ -93,7 +93,7 @@ class ArchiveOptions:
     keep_weekly_days: float = _KEPT.weekly
     restore_on_start: bool = False
     """Whether a single member without data, or the first of empty seats, restores the last state of the archive."""
-    restore_bump_revision: int | None = None
+    restore_bump_revision: Annotated[int | None, Input.NUMBER] = None
     """The value of --bump-revision for `restore_on_start`. By default, the revision rises as in any restore."""
     start_anew: bool = False
     """Whether a member without data may found an empty cluster although the archive has data."""
