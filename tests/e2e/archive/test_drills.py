@@ -91,7 +91,7 @@ def test_a_store_of_one_key_restores_itself_again_and_again(make_server, tmp_pat
                 client.grant_lease(60)
         reaches(objects, timeline + 1, timeline)
         wait_for(lambda at=timeline: read_claim(objects, at).progress.position.log_index > 100, WAIT_S, "a long log")
-        lose_disk(server, objects, restore_on_start=True)
+        lose_disk(server, objects, restore_on_start=True, restore_bump_revision=0)
         server.start(WAIT_S)
 
 

@@ -311,9 +311,14 @@ def _new_member(restore):
             needs=["--name", "--initial-cluster", "--initial-advertise-peer-urls", "--initial-cluster-token"],
         ),
         Row(
-            f"{restore} --bump-revision=100 --mark-compacted",
+            f"{restore} --bump-revision=100",
             pattern=r"revision 10\d\b",
-            needs=["--bump-revision", "--mark-compacted"],
+            needs=["--bump-revision"],
+        ),
+        Row(
+            f"{restore} --bump-revision=0 --mark-compacted",
+            pattern="leave out --mark-compacted",
+            needs=["--mark-compacted"],
         ),
     ]
 

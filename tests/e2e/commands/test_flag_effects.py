@@ -63,6 +63,8 @@ WITHOUT_ROW = {
     "e2e/embedding/test_dev.py": ("dev --members --control --data",),
     "e2e/process/test_containers.py": ("get --proxy-from-environment",),
     "unit/cli/test_cert.py": ("cert --config-file --dir --user --host --renew --days",),
+    "unit/cli/test_doubtful_restores.py": ("archive restore --accept-corrupt",),
+    "e2e/recovery/test_doubtful_backups.py": ("cluster restore --accept-corrupt --from-cluster",),
     "unit/config/test_command_line.py": ("check-config --strict --config-file --name",),
 }
 """Flags with tests of their own, by their file."""

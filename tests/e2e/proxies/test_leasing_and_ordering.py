@@ -44,7 +44,7 @@ def test_a_leased_key_gets_its_restored_value(tmp_path, make_server, bump):
         server.settings = {**server.settings, "data-dir": str(tmp_path / "restored")}
         names = ("data-dir", "name", "initial-cluster", "initial-advertise-peer-urls")
         flags = [f"--{name}={server.config()[name]}" for name in names]
-        flags += [f"--bump-revision={bump}", "--mark-compacted"] if bump else []
+        flags += [f"--bump-revision={bump}"]
         subprocess.run([*ACTCD, "snapshot", "restore", backup, *flags], check=True, capture_output=True)
         server.start()
 

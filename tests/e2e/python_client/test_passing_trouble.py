@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from actcd.client import AsyncClient, Client, HistoryLost, LeaseLost, PermissionDenied, Unauthenticated
+from actcd.client import AsyncClient, Client, Compacted, LeaseLost, PermissionDenied, Unauthenticated
 from actcd.testing import Node
 from tests.e2e import releases
 from tests.e2e.commands.background import Backgrounds
@@ -69,7 +69,7 @@ def a_watch(scene):
     eventually(lambda: seen, "the first event")
     yield
     if scene.is_restored:
-        assert isinstance(reading.exception(PATIENCE_S), HistoryLost)
+        assert isinstance(reading.exception(PATIENCE_S), Compacted)  # after etcdutl, its subclass HistoryLost
         return
     scene.stage.root.put("app/watched", "after")
     eventually(lambda: len(seen) > 1 or reading.done(), "the second event")

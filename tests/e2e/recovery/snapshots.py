@@ -120,7 +120,10 @@ def saved(server: Server, path: Path) -> Path:
 def restored(
     program: Program, snapshot: Path, directory: Path, *flags: str, expect_code: int = 0
 ) -> tuple[Server, subprocess.CompletedProcess[str]]:
-    """Return a server that is not started yet, with data restored from *snapshot* by the program's own tool."""
+    """Return a server that is not started yet, with data restored from *snapshot* by the program's own tool.
+
+    Both keep the history, unless the *flags* raise the revision.
+    """
     server = Server(program, directory, {**SHORT_TIMEOUTS, "data-dir": str(directory / "restored")})
     directory.mkdir()
     config = server.config()
@@ -128,6 +131,7 @@ def restored(
         *("snapshot", "restore", str(snapshot), f"--data-dir={server.data_dir}"),
         f"--initial-cluster={config['initial-cluster']}",
         f"--initial-advertise-peer-urls={config['initial-advertise-peer-urls']}",
+        *["--bump-revision=0"] * (program.name == "actcd"),  # the etcdutl of 3.5.1 lacks this flag
         *flags,
     )
     if program.name == "actcd":

@@ -59,7 +59,7 @@ def test_a_restore_checks_and_asks_first_and_raises_the_revision_each_time(seats
         done = seats[name].command("restore", str(snapshot), "--yes")
         assert "is served by a, b, c" in done.stdout, done.stderr
         assert [seats.values(each) for each in "abc"] == [values] * 3
-        assert put(seats, "later") > revision + 10**9
+        assert put(seats, "later") > revision + 10_000
     assert len(list(tmp_path.glob("?/data/aside/*/member/db"))) == 6
 
 

@@ -41,7 +41,8 @@ def rescue(server):
     assert "It has revision 31. Later writes may be lost" in saved.stdout
     former = server.data_dir.rename(server.directory / "former")
     peers = f"--initial-cluster={initial_cluster([server])}", f"--initial-advertise-peer-urls={server.peer_url}"
-    assert run_actcd("snapshot", "restore", path, f"--data-dir={server.data_dir}", *peers).returncode == 0
+    words = "snapshot", "restore", path, f"--data-dir={server.data_dir}", "--bump-revision=0"
+    assert run_actcd(*words, *peers).returncode == 0
     return former
 
 

@@ -196,6 +196,7 @@ def test_a_whole_cluster_is_restored(origin: Server, tmp_path: Path, programs: t
                 *("snapshot", "restore", str(origin.directory / "backup.db"), f"--data-dir={server.data_dir}"),
                 *(f"--name={server.name}", f"--initial-advertise-peer-urls={urls[server.name]}"),
                 *(f"--initial-cluster={cluster}", "--initial-cluster-token=again"),
+                *["--bump-revision=0"] * (tool is run_actcd),  # as in etcdutl
             )
             assert done.returncode == 0, done.stderr
             server.launch()

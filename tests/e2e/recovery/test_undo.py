@@ -111,7 +111,8 @@ def test_a_copy_to_staging_warns_and_all_members_log_its_source_and_ask_for_no_p
     with closing(Seats(tmp_path / "staging")) as staging:
         staging.found("abc")
         fill(staging)
-        done = staging["b"].command("restore", archive, "--yes")
+        assert f"add --from-cluster={production}" in staging["b"].command("restore", archive, "--yes").stderr
+        done = staging["b"].command("restore", archive, "--yes", f"--from-cluster={production}")
         assert (done.returncode, source in done.stdout) == (0, True), done
         assert f"WARNING: this is the archive of another cluster, {production}." in done.stdout
         for name in "abc":

@@ -1,5 +1,6 @@
-"""Members that were restored from different files serve no clients, and none of them is blamed."""
+"""Members that were restored from different files, or in different ways, serve no clients, and none of them is blamed."""
 
+import subprocess
 from contextlib import ExitStack, closing
 
 import pytest
@@ -8,14 +9,16 @@ from actcd import Client
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
 from tests.e2e.client import CALL_TIMEOUT_S, connect
 from tests.e2e.cluster import FOUND_TIMEOUT_S, TIMING
-from tests.e2e.harness import Server, actcd, initial_cluster, running, wait_for
+from tests.e2e.harness import Server, actcd, etcd_tool, initial_cluster, real_etcd, running, wait_for
 from tests.e2e.recovery.backups import restore_by_hand
 from tests.e2e.recovery.snapshots import run_actcd, saved
-from tests.e2e.seats import Seats
+from tests.e2e.seats import Seat, Seats
 
 pytestmark = pytest.mark.e2e
 
 BUMP = ("--bump-revision=1000", "--mark-compacted")
+RAISED = 10**9
+OTHERS = f"b has revision {RAISED + 3}, c has revision {RAISED + 4}"
 
 
 @pytest.fixture(scope="module")
@@ -75,7 +78,7 @@ def test_members_with_their_own_backups_serve_only_after_a_restore_of_one_file(m
     for member in members:
         member.launch()
     for member in members:
-        expect_no_service(member, f"a has revision {1002 if flags else 2}, b has revision 3, c has revision 4")
+        expect_no_service(member, f"a has revision {1002 if flags else RAISED + 2}, {OTHERS}")
     for member in members:
         member.stop()
         member.data_dir.rename(member.directory / "aside")
@@ -87,6 +90,48 @@ def test_members_with_their_own_backups_serve_only_after_a_restore_of_one_file(m
         assert alarms(member) == []
 
 
+def test_members_that_restore_one_file_with_different_flags_do_not_serve(members, backups):
+    for member in members:
+        restore(member, backups[4], *["--bump-revision=0"] * (member.name == "c"))
+    for member in members:
+        member.launch()
+    for member in members:
+        expect_no_service(member, f"b has revision {RAISED + 4}, c has revision 4")
+
+
+@pytest.mark.parametrize("has_list", [False, pytest.param(True, marks=pytest.mark.extended)])
+def test_a_member_does_not_serve_beside_etcds_that_have_kept_the_revision(members, backups, has_list):
+    """An etcd cannot be asked whether it lags, but none falls behind the restore."""
+    ours, *etcds = members
+    restore(ours, backups[4])
+    for member in etcds:
+        member.program = real_etcd()
+        flags = [f"--{name}={member.config()[name]}" for name in ("name", "data-dir", "initial-cluster")]
+        words = ["snapshot", "restore", backups[4], *flags, f"--initial-advertise-peer-urls={member.peer_url}"]
+        subprocess.run([etcd_tool("etcdutl"), *words], check=True, capture_output=True)
+    start(etcds)
+    with ExitStack() as stack:
+        if has_list:
+            listed = {"members": ours.settings["initial-cluster"].split(",")}
+            ours = stack.enter_context(closing(Seat(actcd(), ours.directory, listed, "a")))
+        ours.launch()
+        expect_no_service(ours, f"a has revision {RAISED + 4}, b has revision 4, c has revision 4")
+        wait_for(lambda: alarms(etcds[0]) == [(0, AlarmType.CORRUPT)], FOUND_TIMEOUT_S, "the alarm stops the etcds")
+
+
+def test_a_member_with_other_keys_at_the_same_raised_revision_ends(members, backups, tmp_path):
+    with running(server := Server(actcd(), tmp_path / "other")), Client(server.endpoint) as client:
+        client.put("other", "x")
+        other = saved(server, tmp_path / "other.db")
+    *agreeing, odd = members
+    for member in agreeing:
+        restore(member, backups[2])
+    start(agreeing)
+    restore(odd, other)
+    assert odd.launch().wait(FOUND_TIMEOUT_S) == 1
+    assert "found data inconsistency with peers" in odd.log_path.read_text()
+
+
 def test_a_restored_member_that_meets_two_empty_ones_is_not_blamed(members, backups):
     """The empty ones have served while it was silent, so the alarm has to stop their writes."""
     restored, *empty = members
@@ -95,7 +140,7 @@ def test_a_restored_member_that_meets_two_empty_ones_is_not_blamed(members, back
         member.settings["corrupt-check-time"] = "1s"
     start(empty)
     restored.launch()
-    expect_no_service(restored, "a has revision 4, b has revision 1, c has revision 1")
+    expect_no_service(restored, f"a has revision {RAISED + 4}, b has revision 1, c has revision 1")
     for member in empty:
         wait_for(lambda log=member.log_path: "members-unequal" in log.read_text(), FOUND_TIMEOUT_S, "it is noticed")
     wait_for(lambda: alarms(empty[0]), FOUND_TIMEOUT_S, "the alarm is active")
@@ -111,7 +156,7 @@ def test_seats_with_their_own_backups_wait_for_a_restore_of_one_file(tmp_path, b
         seats.write_list("abc")
         seats.launch("abc")
         for seat in cluster:
-            seat.wait_for_log("a has revision 2, b has revision 3, c has revision 4")
+            seat.wait_for_log(f"a has revision {RAISED + 2}, {OTHERS}")
             assert not (seat.data_dir / "aside").exists()
         done = seats["b"].command("restore", str(backups[4]), "--yes")
         assert done.returncode == 0, done.stderr

@@ -67,7 +67,7 @@ class OldSegments:
 
 
 def check_age(seed):
-    """A start, a takeover and a restore cost at most twice as much after 30 days without deletions as after one."""
+    """A start, a takeover and a read cost at most twice as much after 30 days without deletions as after one."""
     young, old = (_costs_at_age(seed, days) for days in (1, 30))
     for step, costs in old.items():
         for unit, count in costs.items():
@@ -96,7 +96,7 @@ def _costs_at_age(seed, days):
         return {
             "a start": costs_of(world, start),
             "a takeover": costs_of(world, take_over),
-            "a restore": costs_of(world, lambda: assert_is_archived(world)),
+            "a read of the last state": costs_of(world, lambda: assert_is_archived(world)),
         }
 
 

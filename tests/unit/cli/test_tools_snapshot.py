@@ -7,6 +7,7 @@ import json
 import os
 from contextlib import closing
 from hashlib import sha256
+from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
@@ -23,6 +24,7 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.messages import Entry, EntryType, HardState
+from actcd.core.restores import EPOCH_S
 from actcd.core.sizes import human_size
 from actcd.core.wire.varint import field
 from actcd.daemon.bootstrap.datadir import RESTORE_WORK, take
@@ -119,8 +121,8 @@ def test_sizes_are_those_of_etcdutl(size_bytes: int, text: str) -> None:
         (["frobnicate"], "expected one of save, status, restore"),
         (["status"], "'actcd snapshot status' needs FILE, 0 given"),
         (["status", "x", "-w", "xml"], "expected one of simple, json, fields, table"),
-        (["restore", "x", "--bump-revision=5"], "--mark-compacted required if --bump-revision > 0"),
-        (["restore", "x", "--mark-compacted"], "--mark-compacted required if --bump-revision > 0"),
+        (["restore", "x", "--mark-compacted=false"], "except with --bump-revision=0"),
+        (["restore", "x", "--mark-compacted", "--bump-revision=0"], "leave out --mark-compacted"),
         (["restore", "x", "--mark-compacted=maybe", "--bump-revision=5"], 'invalid argument "maybe"'),
         (["restore", "x", "--initial-cluster=default=ftp://h:1"], "URL scheme must be http"),
         (["save", "x", "--endpoints=a:1,b:2"], "one selected node, not multiple"),
@@ -142,18 +144,52 @@ def test_a_restored_directory_is_complete(snapshot: Path, tmp_path: Path, capsys
     urls = "--initial-advertise-peer-urls=http://127.0.0.1:2"
     assert run([*arguments, f"--initial-cluster={cluster}", urls]) == 0
     printed = capsys.readouterr()
-    assert "2 keys, 0 leases, revision 3" in printed.out
-    assert "--bump-revision N --mark-compacted" in printed.err
+    assert "2 keys, 0 leases, revision 1000000003" in printed.out
+    assert "restore every member with --bump-revision=" in printed.err
     assert valid_snapshots(wal_dir, PosixFileSystem()) == {(0, 0), (3, 1)}
     assert [path.name for path in (data_dir / "member" / "snap").iterdir()] == [
         "0000000000000001-0000000000000003.snap"
     ]
     backend = open_leveldb(data_dir / "member" / "db")
     store = Store.open(backend)
-    assert (store.revision, store.applied_index, store.applied_term) == (3, 3, 1)
+    assert (store.revision, store.applied_index, store.applied_term) == (1_000_000_003, 3, 1)
     names = [json.loads(value)["name"] for _, value in store.bucket_items(Bucket.MEMBERS)]
     backend.close()
     assert sorted(names) == ["a", "b", "c"]
+
+
+@pytest.mark.parametrize(
+    ("name", "flags", "revision"),
+    [
+        ("actcd", "", 7_000_000),
+        ("actcd", "--mark-compacted", 7_000_000),
+        ("actcd", "--initial-cluster=default=http://localhost:2380,b=http://b:1", 1_000_000_003),
+        ("actcd", "--bump-revision=5", 8),
+        ("actcd", "--bump-revision=5 --mark-compacted", 8),
+        ("actcd", "--bump-revision=0", 3),
+        ("actcd", "--bump-revision=0 --mark-compacted=false", 3),
+        ("not-etcdutl", "", 7_000_000),
+        ("etcdutl", "", 3),
+        ("etcdctl", "", 3),
+        ("etcdutl", "--bump-revision=5 --mark-compacted", 8),
+    ],
+)
+def test_the_revision_rises_except_by_request_or_under_etcds_names(
+    snapshot, tmp_path, monkeypatch, name, flags, revision
+):
+    monkeypatch.setattr("sys.argv", [f"/usr/bin/{name}"])
+    monkeypatch.setattr("actcd.cli.data.restore.time", SimpleNamespace(time=lambda: EPOCH_S + 70))
+    assert run(["restore", str(snapshot), f"--data-dir={tmp_path / 'data'}", *flags.split()]) == 0
+    with closing(open_leveldb(tmp_path / "data" / "member" / "db")) as backend:
+        store = Store.open(backend)
+        assert (store.revision, store.compact_revision) == (revision, -1 if revision == 3 else revision)
+
+
+@pytest.mark.parametrize("flag", ["--bump-revision=5", "--mark-compacted"])
+def test_etcdutl_needs_both_flags_to_raise_the_revision(monkeypatch, capsys, flag):
+    monkeypatch.setattr("sys.argv", ["etcdutl"])
+    assert run(["restore", "x", flag]) == EXIT_BAD_ARGUMENTS
+    assert "--mark-compacted required if --bump-revision > 0" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
@@ -315,7 +351,7 @@ def test_du_names_a_file_with_an_invalid_record(tmp_path, capsys):
 @pytest.fixture
 def stopped(snapshot, tmp_path):
     """A data directory at revision 3, whose log ends with entry 1."""
-    assert run(["restore", str(snapshot), f"--data-dir={tmp_path / 'data'}"]) == 0
+    assert run(["restore", str(snapshot), f"--data-dir={tmp_path / 'data'}", "--bump-revision=0"]) == 0
     return tmp_path / "data"
 
 

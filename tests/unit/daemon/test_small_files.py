@@ -8,7 +8,7 @@ import structlog
 from actcd.core.seats.listed import Seat
 from actcd.daemon.bootstrap.diverged import mark_diverged, unmark_diverged
 from actcd.daemon.bootstrap.kept_history import KeptHistory
-from actcd.daemon.bootstrap.restored_revision import record_restored_revision
+from actcd.daemon.bootstrap.restored_revision import record_forced_revision, record_restored_revision
 from actcd.daemon.seats.folder import KEPT_STATES, Ids, SeatFolder
 from actcd.daemon.tls.self_signed import self_signed
 from actcd.files.filesystem import DISK
@@ -26,11 +26,12 @@ WRITERS = {
     "earlier": lambda seat, number: seat.name_aside(Path(str(number))),
     "diverged": lambda seat, _: mark_diverged(seat.member, DISK),
     "restored revision": lambda seat, number: record_restored_revision(DISK, seat.path, number),
+    "forced revision": lambda seat, number: record_forced_revision(DISK, seat.path, number),
     "kept history": lambda seat, number: KeptHistory(str(seat.path)).record(is_kept=number == OLD),
     "certificate": lambda seat, _: self_signed(seat.path / "fixtures/peer", ["a"], 1, structlog.get_logger()),
 }
-MAY_BE_TORN = {"member/keeps-history", "member/restored-revision"}
-"""A torn record keeps the history, and a restore writes its revision before the directory is in use."""
+MAY_BE_TORN = {"member/keeps-history", "member/restored-revision", "member/forced-revision"}
+"""A torn record keeps the history. The revisions are written before a restore or a forced start takes effect."""
 
 
 def files_of(folder):

@@ -21,7 +21,7 @@ OWN_READERS = {
     "client-transport-security.allowed-cn peer-cert-allowed-cn peer-cert-allowed-hostname",
     "choices": "TYPE VERSION auto-compaction-mode backend-bbolt-freelist-type entry-type format logger target-version "
     "tls-max-version tls-min-version",
-    "hexadecimal ids": "LEASE_ID MEMBER_ID lease",
+    "hexadecimal ids": "LEASE_ID MEMBER_ID from-cluster lease",
     "moments": "at from to",
     "days, with fractions": "keep_days keep_hourly_days keep_daily_days keep_weekly_days",
     "several kinds": "PROGRAM... auto-compaction-retention encrypt-to encrypt_to extensions feature-gates limits "

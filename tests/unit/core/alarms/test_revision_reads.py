@@ -12,6 +12,10 @@ READS = {
     "after a write": ((5, 6, 6, True), False, True),
     "an etcd that is ahead": ((5, 6, 5, False), True, False),
     "an etcd that lags": ((5, 4, 5, False), False, False),
+    "an etcd that lags since the restore": ((5, 4, 5, False, 4), False, False),
+    "an etcd that was restored to less": ((5, 3, 5, False, 4), True, False),
+    "an etcd that was restored to the least": ((5, 2, 5, False, 4), True, False),
+    "an etcd that joins, and is still empty": ((5, 1, 5, False, 4), False, False),
     "an etcd during a write": ((5, 6, 6, False), False, False),
 }
 

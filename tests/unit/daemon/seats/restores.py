@@ -10,5 +10,6 @@ def restored(tmp_path, *flags):
     source = Source(Folder(tmp_path / "archive"))
     source.write((b"a", b"1"))
     source.save()
-    assert program.run(["archive", "restore", source.objects.url, f"--data-dir={tmp_path / 'data'}", *flags], {}) == 0
+    words = ["archive", "restore", source.objects.url, f"--data-dir={tmp_path / 'data'}", "--bump-revision=0"]
+    assert program.run([*words, *flags], {}) == 0
     return SeatFolder(tmp_path / "data")

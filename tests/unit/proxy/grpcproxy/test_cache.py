@@ -32,6 +32,16 @@ def filled(*requests: RangeRequest, cache: RangeCache | None = None) -> RangeCac
     return cache
 
 
+def test_a_new_connection_drops_the_entries_the_reads_in_flight_and_the_compaction() -> None:
+    """The store may have gone back."""
+    cache = filled(request(), request(revision=5))
+    cache.compact(4)
+    began = cache.rules
+    cache.forget_store()
+    cache.add(request(), b"late", 5, began)
+    assert [cache.find(request(revision=each)) for each in (0, 3, 5)] == [None] * 3
+
+
 def test_a_linearizable_answer_serves_serializable_reads() -> None:
     """It is at least as new as they require (etcd's rule). The same range with another limit has another response."""
     cache = filled(request())
