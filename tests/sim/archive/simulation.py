@@ -9,6 +9,7 @@ import tempfile
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import count
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 from unittest.mock import patch
@@ -21,7 +22,7 @@ from actcd.archive.format.catalog import BASE, Catalog, parse
 from actcd.archive.reading import listing
 from actcd.archive.reading.archive import Archive, date_of
 from actcd.archive.reading.copies import Copies
-from actcd.archive.reading.restoring import prepare
+from actcd.archive.reading.restoring import OldUsers, prepare
 from actcd.archive.reading.verify import verify
 from actcd.archive.timelines.lineage import lines_of
 from actcd.archive.timelines.pruning import plan_pruning, prune
@@ -347,7 +348,13 @@ class Simulation:
     def _restore(self, at=None, timeline=0, slow_s=0.0, kind=Archive):
         archive = kind(Access(self.bucket, slow_s=slow_s), timeline=timeline)
         with tempfile.TemporaryDirectory(dir=self._folder) as folder:
-            plan = prepare(archive, archive.point(at), Path(folder), lambda *_: None)
+            read = partial(prepare, archive, archive.point(at), Path(folder), lambda *_: None)
+            try:
+                plan = read()
+            except OldUsers as error:  # a copy may upload its users at any time, and an operator then accepts them
+                if "a copy of the cluster" not in str(error):
+                    raise
+                plan = read(accepts_old_users=True)
             auth = auth_version_of(dict(plan.state.buckets())["auth"])
             return Restored(plan.point, live_of(plan.state.rows()), auth, not plan.warnings)
 

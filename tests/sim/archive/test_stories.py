@@ -207,7 +207,7 @@ def change_users_beside_a_copy(world):
     return copy
 
 
-def test_a_restore_warns_if_the_users_may_be_of_another_store_than_the_last_changes(world):
+def test_a_restore_doubts_users_that_may_be_of_another_store_than_the_last_changes(world):
     copy = change_users_beside_a_copy(world)
     assert world._restore().is_exact, "keys and users are both the original's"
     copy.write(world.chance, world.now_s)
