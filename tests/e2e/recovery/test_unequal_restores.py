@@ -1,4 +1,4 @@
-"""Members that were restored from different files or with different flags serve no clients, and none of them is blamed."""
+"""Members that were restored from different files or with other flags serve no clients, and none is blamed."""
 
 import subprocess
 from contextlib import ExitStack, closing

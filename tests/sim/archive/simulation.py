@@ -8,8 +8,8 @@ import random
 import tempfile
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
-from itertools import count
 from functools import partial
+from itertools import count
 from pathlib import Path
 from typing import NamedTuple
 from unittest.mock import patch
