@@ -40,7 +40,7 @@ back after the first start, so their declaration expires."""
 INSTALLATION_S: Final = 3600.0
 
 
-def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int, starts_anew: bool = False) -> None:
+def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int | None, starts_anew: bool = False) -> None:
     """Return if the member may start empty, or the archive at *url* was restored. Raises FoundingRefused."""
     if starts_anew and not restores:
         return
@@ -107,10 +107,10 @@ def _sleep(given_up: Callable[[], bool], length_s: float) -> None:
     time.sleep(length_s)
 
 
-def _restore(founding: Founding, url: str, bump: int) -> None:
+def _restore(founding: Founding, url: str, bump: int | None) -> None:
     """Run `actcd archive restore`, in a process of its own, which returns its memory."""
     folders = (f"--data-dir={founding.new_data_dir}", f"--wal-dir={founding.new_wal_dir}")
-    bumping = (f"--bump-revision={bump}", "--mark-compacted") if bump else ()
+    bumping = () if bump is None else (f"--bump-revision={bump}",)
     words = ("archive", "restore", *folders, *founding.restore_flags, *bumping, "--", url)
     founding.logger.info("restoring the archive, because this member has no data", url=url)
     ours, its = socket.socketpair()  # communicate() would close a pipe of Popen
