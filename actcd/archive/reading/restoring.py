@@ -7,6 +7,7 @@ are copied to a temporary folder first (copies.py).
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.errors import ArchiveError, DamagedSegment
@@ -73,7 +74,11 @@ def prepare(
     the last state before it, if there are none.
     """
     copies = Copies(archive.objects, folder, progress)
-    plan, doubts = archive.listing.again(lambda: _prepare(archive, point, copies, progress))
+    read = partial(archive.listing.again, lambda: _prepare(archive, point, copies, progress))
+    plan, doubts = read()
+    if doubts.old_users:  # a listing has the users before the changes, and a running writer may have added both since
+        archive.listing.refresh()
+        plan, doubts = read()
     warnings = list(plan.warnings)
     if doubts.corrupt:
         if not accepts_corrupt:

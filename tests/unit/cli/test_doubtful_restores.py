@@ -111,6 +111,26 @@ def test_the_users_of_a_copy_need_their_flag(source, restore, has_seen_them):
         assert (code, "those of a copy" in output) == (0, True), output
 
 
+@pytest.mark.parametrize("is_archived", [False, True])
+def test_users_that_were_archived_during_the_listing_are_found(source, restore, monkeypatch, is_archived):
+    """The first listing has passed their place, and then finds the changes that were made under them."""
+    source.store.bucket_put(Bucket.AUTH, b"authRevision", (9).to_bytes(8))
+    source.store.flush()
+    users, listed, listings = source.save(), Folder.list, []
+    version = auth_version_in(source.objects.segment(users.path, len(source.objects.get(users.path))))
+    source.stamp = Stamp(auth=(AuthMark(3, time_of(3), version),))
+    source.save(source.write((b"a", b"3")))
+
+    def list_objects(folder, *arguments):
+        listings.append(arguments)
+        is_listed = is_archived and len(listings) > 1
+        return [each for each in listed(folder, *arguments) if is_listed or each[0] != users.path]
+
+    monkeypatch.setattr(Folder, "list", list_objects)
+    code, output = restore()
+    assert (code, "are not in the archive" in output) == ((0, False) if is_archived else (1, True)), output
+
+
 def test_a_former_writers_late_upload_is_restored(source, restore, monkeypatch):
     """It begins hours before the newest base, and only it has the last revision."""
     monkeypatch.setattr(Folder, "page_count", 4)
