@@ -40,7 +40,9 @@ back after the first start, so their declaration expires."""
 INSTALLATION_S: Final = 3600.0
 
 
-def guard_founding(founding: Founding, url: str, *, restores: bool, bump: int | None, starts_anew: bool = False) -> None:
+def guard_founding(
+    founding: Founding, url: str, *, restores: bool, bump: int | None, starts_anew: bool = False
+) -> None:
     """Return if the member may start empty, or the archive at *url* was restored. Raises FoundingRefused."""
     if starts_anew and not restores:
         return

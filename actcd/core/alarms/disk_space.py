@@ -7,6 +7,7 @@ other program uses it. A member stops accepting entries only when all but the la
 
 from __future__ import annotations
 
+from math import inf
 from typing import Final, NamedTuple
 
 WRITTEN_PER_BYTE: Final = 3
@@ -65,7 +66,8 @@ class DiskSpaceMonitor:
         """
         self._reserve_bytes_min = reserve_bytes_min
         self._reserve_bytes_max = reserve_bytes_max
-        self._takes_entries = True
+        self._full_at_s = -inf
+        """When the space for entries was last found to be used up."""
         self._is_refusing = False
         self._short_since_s: float | None = None
 
@@ -104,22 +106,28 @@ class DiskSpaceMonitor:
         # entries that make the store grow, and the store needs half of the reserve to process them. The last quarter is
         # for a restart.
         entries_bytes = room_bytes - (quarter_bytes + quarter_bytes // 4 if alone else 3 * quarter_bytes)
-        self._takes_entries = entries_bytes > (0 if self._takes_entries else quarter_bytes)
+        takes_entries = self._takes_entries(entries_bytes, quarter_bytes, now_s)
         # the store is using this space for rewriting
         reserve_bytes = max(quarter_bytes, reserve_bytes - rewriting_bytes)
         if is_reserve_needed:
             # Release only as much of the reserve as is needed now: whatever fills the disk would use the rest, too.
             reserve_bytes = min(reserve_bytes, max(quarter_bytes, min(held_bytes, room_bytes - quarter_bytes)))
         return DiskSpaceLimits(
-            _entries_size(growth_bytes, GROWN_PER_BYTE) if self._takes_entries and not is_short else 0,
-            _entries_size(entries_bytes, WRITTEN_PER_BYTE) if self._takes_entries else 0,
+            _entries_size(growth_bytes, GROWN_PER_BYTE) if takes_entries and not is_short else 0,
+            _entries_size(entries_bytes, WRITTEN_PER_BYTE) if takes_entries else 0,
             reserve_bytes,
             _deletion_size(entries_bytes, emptying_bytes),
             quarter_bytes,
             spare_bytes,
             growth_bytes - self._margin_bytes(quarter_bytes),
-            is_short and self._takes_entries and not self._is_refusing,
+            is_short and takes_entries and not self._is_refusing,
         )
+
+    def _takes_entries(self, entries_bytes: int, quarter_bytes: int, now_s: float) -> bool:
+        """After a refusal, a margin is needed. It must not last, because only further entries may free that much."""
+        if entries_bytes <= 0:
+            self._full_at_s = now_s
+        return entries_bytes > (quarter_bytes if now_s - self._full_at_s < SHORTAGE_S_MAX else 0)
 
     def _margin_bytes(self, quarter_bytes: int) -> int:
         return 2 * quarter_bytes if self._is_refusing else quarter_bytes

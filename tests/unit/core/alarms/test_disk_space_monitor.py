@@ -169,6 +169,15 @@ def test_the_log_accepts_nothing_when_little_space_is_left(alone: bool, kept_byt
     assert update(guard, kept_bytes + QUARTER_BYTES + 1, 0, alone=alone).entries_bytes > 0
 
 
+@pytest.mark.parametrize(("after_s", "is_accepted"), [(SHORTAGE_S_MAX - 0.25, False), (SHORTAGE_S_MAX, True)])
+def test_a_short_dip_does_not_stop_the_log_for_good(after_s, is_accepted):
+    """The member would have accepted entries with this space, and needs them to delete its keys."""
+    guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
+    assert update(guard, 3 * QUARTER_BYTES, 0, alone=False, now_s=10).entries_bytes == 0
+    space = update(guard, 3 * QUARTER_BYTES + 1, 0, alone=False, now_s=10 + after_s)
+    assert (space.entries_bytes > 0) == is_accepted
+
+
 def test_pending_writes_count_as_used_space() -> None:
     """Entries that wait for the disk or the store are not in any file yet, and will be in several."""
     room_bytes = 100 * MIB
