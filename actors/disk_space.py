@@ -10,7 +10,7 @@ others and remain until an operator clears it. Instead, the listeners report it 
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, assert_never, final
+from typing import TYPE_CHECKING, Final, assert_never, final
 
 from actcd.actors.messages.apply import ReportStoreSize
 from actcd.actors.messages.common import Reply, Tick
@@ -42,6 +42,12 @@ if TYPE_CHECKING:
     from actcd.core.alarms.quota_warning import QuotaWarning
     from actcd.core.clock import Clock
     from actcd.storage.reserve import ReserveFile
+
+_IF_NEARLY_FULL: Final = "wait for a running compaction, delete keys and compact, or provide the missing space"
+_IF_FULL: Final = (
+    "provide the missing space. If the other members have room, you can instead shrink the store there, and replace "
+    "this member's data"
+)
 
 
 @final
@@ -206,10 +212,16 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
             if now.takes_entries:
                 self._logger.info("the log accepts entries again", free_bytes=free_bytes)
             else:
-                self._logger.error("the disk is full; no writes are accepted until there is space", **sizes)
+                self._logger.error(
+                    "the disk is full; no writes are accepted until there is space", **sizes, advice=_IF_FULL
+                )
         if now.refuses_growth != before.refuses_growth:
             if now.refuses_growth:
-                self._logger.error("the disk is nearly full; only requests that free space are accepted", **sizes)
+                self._logger.error(
+                    "the disk is nearly full; only requests that free space are accepted",
+                    **sizes,
+                    advice=_IF_NEARLY_FULL if now.takes_entries else _IF_FULL,
+                )
             else:
                 self._logger.info("there is space on the disk again; writes are accepted", free_bytes=free_bytes)
         share = now._replace(growth_bytes=now.growth_bytes // max(1, self._writers_count))

@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from actcd.core.mvcc.backend import JobCancelled
+from actcd.core.mvcc.backend import JobCancelled, MemoryBackend
 from actcd.core.mvcc.key_encoding import DERIVED_END, DERIVED_START
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
@@ -16,9 +16,11 @@ from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK, needs_rebuild, rebuild_
 from actcd.core.steps import finish
 from actcd.files.errors import finds_space
 from actcd.storage import leveldb, leveldb_opening, leveldb_writer, plyvel
+from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_batch_writer import BatchWriter
 from actcd.storage.leveldb_writer import disk_full
+from actcd.storage.received_snapshot import replace_store
 from actcd.storage.schema import StorageError
 
 MIB = 1 << 20
@@ -148,6 +150,22 @@ def test_a_batch_waits_for_the_tables_that_a_view_keeps(store, volume):
     del view
     batch.write()
     expect_deleted(store.backend)
+
+
+@pytest.mark.parametrize("is_being_replaced", [False, True])
+def test_a_snapshot_does_not_wait_for_the_view_that_lasts_until_it_is_installed(
+    store, volume, tmp_path, is_being_replaced
+):
+    view, backend = store.view().pin(), store.backend
+    backend.compact()  # now only the view keeps its tables
+    small = Store.open(MemoryBackend())
+    put(small, [b"new"])
+    export(small.view(), tmp_path / "snapshot")
+    volume.leave(KEYS_BYTES * 5 // 2)  # for the marks of deletion, but not for a merge of the old tables
+    backend.is_being_replaced = is_being_replaced
+    assert finds_space(lambda: replace_store(tmp_path / "snapshot", backend, b"{}")) == is_being_replaced
+    assert view.count(b"\0", b"\0") == len(KEYS)
+    assert Store.open(backend).view().count(b"\0", b"\0") == (1 if is_being_replaced else len(KEYS))
 
 
 @pytest.mark.parametrize("number", [0, 1, 3])

@@ -211,7 +211,7 @@ def test_a_lost_identity_is_written_again_only_if_some_timeline_has_a_base(objec
 
 def test_an_identity_that_can_be_neither_read_nor_created_is_an_error(tmp_path):
     (tmp_path / "archive.json").symlink_to("missing")
-    with pytest.raises(NoSuchObject, match=r"archive\.json does not exist"):
+    with pytest.raises(ObjectsError, match=r"archive\.json: is a link"):
         ensure_archive(Folder(tmp_path), 0xABC, "2026")
 
 
