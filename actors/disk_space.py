@@ -207,21 +207,16 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
 
     def _report(self, now: DiskSpaceUpdate, free_bytes: int) -> None:
         before, self._reported = self._reported, now
-        sizes = {"free_bytes": free_bytes, "missing_bytes": max(1 - self._excess_bytes, 0)}
+        advice = _IF_NEARLY_FULL if now.takes_entries else _IF_FULL
+        fields = {"free_bytes": free_bytes, "missing_bytes": max(1 - self._excess_bytes, 0), "advice": advice}
         if now.takes_entries != before.takes_entries:
             if now.takes_entries:
                 self._logger.info("the log accepts entries again", free_bytes=free_bytes)
             else:
-                self._logger.error(
-                    "the disk is full; no writes are accepted until there is space", **sizes, advice=_IF_FULL
-                )
+                self._logger.error("the disk is full; no writes are accepted until there is space", **fields)
         if now.refuses_growth != before.refuses_growth:
             if now.refuses_growth:
-                self._logger.error(
-                    "the disk is nearly full; only requests that free space are accepted",
-                    **sizes,
-                    advice=_IF_NEARLY_FULL if now.takes_entries else _IF_FULL,
-                )
+                self._logger.error("the disk is nearly full; only requests that free space are accepted", **fields)
             else:
                 self._logger.info("there is space on the disk again; writes are accepted", free_bytes=free_bytes)
         share = now._replace(growth_bytes=now.growth_bytes // max(1, self._writers_count))
