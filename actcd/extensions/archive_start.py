@@ -16,6 +16,7 @@ from actcd.archive.timelines.lineage import candidates, choice_needed, lines_of
 from actcd.archive.timelines.recent import list_recent
 from actcd.archive.writing.takeover import predecessor_in
 from actcd.client.log import warn_once
+from actcd.core.restores import revision_after_restore
 from actcd.extension import FoundingRefused
 from actcd.extensions.empty_start import (
     folders_to_empty,
@@ -28,6 +29,7 @@ from actcd.extensions.empty_start import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
+    from actcd.archive.timelines.lineage import Line
     from actcd.core.seats.recovery import Predecessor
     from actcd.extension import Founding
 
@@ -76,10 +78,18 @@ def guard_founding(
         return
     can_restore = founding.follows_list or founding.member_count == 1
     automatic = ", or set restore-on-start: true" if can_restore else ". restore-on-start is only for a cluster of one"
+    steps = how_to_restore(founding, "archive", url, "" if doubt else _same_state(lines))
     raise FoundingRefused(
-        f"{without_data(founding)}, but its archive has. {how_to_restore(founding, 'archive', url)}{automatic}. "
-        f"{_ANEW_INSTEAD if restores else _ANEW}"
+        f"{without_data(founding)}, but its archive has. {steps}{automatic}. {_ANEW_INSTEAD if restores else _ANEW}"
     )
+
+
+def _same_state(lines: Sequence[Line]) -> str:
+    """Return the flags that give all members the newest state, even if the first ones have begun a new timeline."""
+    newest = candidates(lines)[-1].timeline
+    seen_revision = max(each.timeline.last_revision for each in lines)
+    bump = revision_after_restore(newest.last_revision, seen_revision, None) - newest.last_revision
+    return f"--timeline={newest.number} --bump-revision={bump}"
 
 
 def _expect_installation(founding: Founding, url: str) -> None:

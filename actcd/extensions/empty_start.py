@@ -29,17 +29,18 @@ def folders_to_empty(founding: Founding) -> str:
     return " and ".join(_folders(founding).values())
 
 
-def how_to_restore(founding: Founding, tool: str, source: str) -> str:
-    """Return the steps of a restore by hand, without a final period."""
+def how_to_restore(founding: Founding, tool: str, source: str, same_flags: str = "") -> str:
+    """Return the steps of a restore by hand, without a final period. Several members also need the *same_flags*."""
     command = restore_command(founding, tool, source)
     if founding.follows_list:
         return f"Run `{command}`"
-    steps = f"To restore it, empty {folders_to_empty(founding)} and run `{command}`"
     if founding.member_count == 1:
-        return steps
+        return f"To restore it, empty {folders_to_empty(founding)} and run `{command}`"
+    command = f"{command} {same_flags}".rstrip()
     return (
-        f"{steps} on each member with its own name. If most members still have their data, start those instead, and "
-        "replace this one by `actcd member remove` and `actcd member add`"
+        f"To restore it, stop all members, empty {folders_to_empty(founding)} and run `{command}` on each member with "
+        "its own name. Start none before all are restored. If most members still have their data, start those "
+        "instead, and replace this one by `actcd member remove` and `actcd member add`"
     )
 
 

@@ -107,6 +107,11 @@ class ExtensionActor(NodeActor[Any]):
         """Refuse an empty start by FoundingRefused, or restore data. Called before a member bootstraps a cluster."""
 
     @classmethod
+    def local_backup(cls, options: Any, member_name: str) -> str:  # noqa: ARG003
+        """Name a backup on the machine of an empty seat, if it has one, for the seat that bootstraps the cluster."""
+        return ""
+
+    @classmethod
     def predecessor(cls, options: Any, cluster_ids: Sequence[int], given_up: Callable[[], bool]) -> Predecessor | None:
         """Return the cluster that a new one on the seats of *cluster_ids* succeeds, if any. Raises FoundingRefused."""
 

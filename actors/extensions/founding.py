@@ -38,3 +38,5 @@ class Founding(NamedTuple):
     """Whether it is a seat of the list `members`."""
     member_names: Sequence[str] = ()
     """The names of all members of the new cluster."""
+    backups_elsewhere: Sequence[str] = ()
+    """With the list `members`: each `local_backup` of the other seats, as NAME:PATH."""

@@ -29,6 +29,8 @@ class Target(NamedTuple):
     name: str
     stream: BinaryIO | None = None
     """None for a file."""
+    gets_standard_error: bool = False
+    """Whether a message would become a part of the snapshot, as after `2>&1`."""
 
 
 @contextmanager
@@ -44,7 +46,7 @@ def opened_target(word: str) -> Iterator[Target]:
         with os.fdopen(descriptor, "wb") as stream:
             if stream.isatty():
                 raise CommandError(f"{name} is a terminal: name a file, or redirect the output")
-            yield Target(name, stream)
+            yield Target(name, stream, os.path.sameopenfile(descriptor, sys.stderr.fileno()))
             stream.flush()
             if stat.S_ISREG(os.fstat(descriptor).st_mode):
                 full_sync(descriptor)

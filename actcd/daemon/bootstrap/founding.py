@@ -82,6 +82,7 @@ def ask_extensions(
     new_wal: Path,
     given_up: Callable[[], bool],
     logger: structlog.stdlib.BoundLogger,
+    backups_elsewhere: Sequence[str] = (),
 ) -> None:
     """Let one of the *extensions* restore data to *new_dir* and *new_wal*. Raises BootstrapError and Cancelled."""
     from actcd.actors.extensions.founding import EmptyStartRefused, Founding, FoundingRefused  # rarely needed
@@ -96,7 +97,8 @@ def ask_extensions(
     )
     folders = Path(config.member.data_dir), new_dir, new_wal
     founding = Founding(len(clustering.initial_cluster), flags, *folders, given_up, logger, bool(config.seats.members))
-    founding = founding._replace(member_names=[each.name for each in clustering.initial_cluster])
+    names = [each.name for each in clustering.initial_cluster]
+    founding = founding._replace(member_names=names, backups_elsewhere=backups_elsewhere)
     objections = []
     for each in extensions:
         try:

@@ -43,7 +43,7 @@ class Founder(NamedTuple):
         if not begin.is_founder or first.id != begin.id:
             return begin
         with self.folder.staging() as new:
-            ask_extensions(self.config, self.extensions, new.path, new.wal, self.given_up, self.logger)
+            ask_extensions(self.config, self.extensions, new.path, new.wal, self.given_up, self.logger, begin.backups)
             if new.has_data:
                 draw_ids(new, self._former_id(()) or random_id())
                 self.folder.offer(new)

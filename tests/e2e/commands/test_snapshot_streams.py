@@ -70,6 +70,12 @@ def test_standard_output_gets_only_the_snapshot(save, tmp_path, name, source):
     assert_is_snapshot(done.stdout, tmp_path)
 
 
+def test_messages_are_left_out_if_they_would_follow_the_snapshot(save, tmp_path):
+    done = save("-", stderr=subprocess.STDOUT)
+    assert done.returncode == 0
+    assert_is_snapshot(done.stdout, tmp_path)
+
+
 def test_a_descriptor_of_a_file_is_written_at_its_position(save, tmp_path):
     with (tmp_path / "output").open("wb", buffering=0) as file:
         file.write(b"header")

@@ -99,16 +99,16 @@ def test_empty_seats_wait_although_the_first_has_never_saved_a_snapshot(tmp_path
         for name in "abc":
             seats[name].settings["extensions"] = [entries[name]]
         seats.found("b")
+        wait_for(lambda: any(tmp_path.glob("backups/b/*.db")), PATIENCE_S, "b has a snapshot")
         seats.write_list("abc")
         seats.launch("ac")
         seats.complete()
         wait_for((tmp_path / "backups/a/.snapshot-a.follower").exists, PATIENCE_S, "a has followed")
         for name in "abc":
             seats[name].wipe()
-        for snapshot in tmp_path.glob("backups/a/*.db"):  # on a busy machine, it may have led for a while
-            snapshot.unlink()
+        shutil.rmtree(tmp_path / "backups/a")  # its machine is new
         seats.launch("abc")
-        seats.wait_until(lambda status: "another member has saved" in status["waitingFor"], "the seats wait")
+        seats.wait_until(lambda status: "have snapshots: b:" in status["waitingFor"], "the seats wait")
         entries["a"]["options"]["start-anew"] = True
         seats["a"].stop()
         seats.launch("a")

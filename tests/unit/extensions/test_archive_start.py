@@ -33,6 +33,11 @@ def test_a_member_of_several_names_the_way_without_a_restore(tmp_path):
     assert "--wal-dir" not in message
 
 
+@pytest.mark.parametrize(("member_count", "end"), [(1, "--name=a`"), (3, "--timeline=1 --bump-revision=1000000000`")])
+def test_the_command_of_several_members_gives_each_the_same_state_at_any_time(tmp_path, member_count, end):
+    assert end in refusal(tmp_path, "log", member_count=member_count)
+
+
 @pytest.fixture
 def outcome(tmp_path, monkeypatch):
     """Return a function that returns what a member with these options does beside the folder `archive`."""

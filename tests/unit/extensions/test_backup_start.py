@@ -9,10 +9,11 @@ from actcd.extensions.backup import BackupActor, BackupOptions
 HISTORY = "0123456789abcdef"
 
 
-def found(tmp_path, **options):
+def found(tmp_path, elsewhere=(), **options):
     """Ask the extension for the cluster of a and b."""
     folders = tmp_path, tmp_path / "new", tmp_path / "member/wal/new"
     founding = Founding(2, ["--name=a"], *folders, lambda: False, structlog.get_logger(), member_names="ab")
+    founding = founding._replace(backups_elsewhere=elsewhere)
     BackupActor.before_founding(BackupOptions(str(tmp_path / "backups"), **options), founding)
 
 
@@ -53,17 +54,31 @@ def test_a_first_start_is_allowed_without_the_folder_and_beside_other_files(tmp_
     found(tmp_path)
 
 
-def test_the_refusal_has_the_command_for_the_newest_snapshot(tmp_path):
-    names = ["snapshot-a-20270101T000000Z-rev9.db", f"snapshot-b-20270102T000000Z-{HISTORY}-rev7.db"]
+def test_the_refusal_has_the_command_for_the_highest_revision_and_then_the_latest_time(tmp_path):
+    """The last snapshot is that of an empty start."""
+    names = [
+        "snapshot-a-20270101T000000Z-rev9.db",
+        f"snapshot-b-20270102T000000Z-{HISTORY}-rev9.db",
+        f"snapshot-b-20270103T000000Z-{'f' * 16}-rev0.db",
+    ]
     fill(tmp_path, *names)
     with pytest.raises(FoundingRefused) as refused:
         found(tmp_path)
-    assert f"`actcd snapshot restore {tmp_path}/backups/{names[1]} --data-dir={tmp_path} --name=a`" in str(
-        refused.value
-    )
+    command = f"`actcd snapshot restore {tmp_path}/backups/{names[1]} --data-dir={tmp_path} --name=a`"
+    assert command in str(refused.value)
+    options = BackupOptions(str(tmp_path / "backups"))
+    reported = [BackupActor.local_backup(options, name) for name in "bc"]
+    assert reported == [f"{tmp_path}/backups/{names[1]}", ""]
+
+
+def test_snapshots_on_other_seats_prevent_an_empty_start_without_start_anew(tmp_path):
+    with pytest.raises(FoundingRefused, match=r"other members have snapshots: b:/backups/x\.db"):
+        found(tmp_path, ["b:/backups/x.db"])
+    found(tmp_path, ["b:/backups/x.db"], start_anew=True)
 
 
 def test_an_unreadable_folder_prevents_an_empty_start(tmp_path):
     (tmp_path / "backups").touch()
     with pytest.raises(FoundingRefused, match=r"cannot see whether .*backups: Not a directory"):
         found(tmp_path)
+    assert BackupActor.local_backup(BackupOptions(str(tmp_path / "backups")), "a") == ""
