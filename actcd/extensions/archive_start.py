@@ -49,6 +49,7 @@ def guard_founding(
     if starts_anew and not restores:
         return
     command = restore_command(founding, "archive", url)
+    anew = _ANEW_INSTEAD if restores else _ANEW
     try:
         objects = open_objects(
             url,
@@ -67,7 +68,7 @@ def guard_founding(
     except ArchiveError as error:
         raise FoundingRefused(
             f"this member has no data, and cannot see whether its archive has some: {error}. Make the archive "
-            f"readable, and start the member again. {_ANEW_INSTEAD if restores else _ANEW}"
+            f"readable, and start the member again. {anew}"
         ) from error
     if restores and founding.member_count == 1:
         if choice:
@@ -79,9 +80,7 @@ def guard_founding(
     can_restore = founding.follows_list or founding.member_count == 1
     automatic = ", or set restore-on-start: true" if can_restore else ". restore-on-start is only for a cluster of one"
     steps = how_to_restore(founding, "archive", url, "" if doubt else _same_state(lines))
-    raise FoundingRefused(
-        f"{without_data(founding)}, but its archive has. {steps}{automatic}. {_ANEW_INSTEAD if restores else _ANEW}"
-    )
+    raise FoundingRefused(f"{without_data(founding)}, but its archive has. {steps}{automatic}. {anew}")
 
 
 def _same_state(lines: Sequence[Line]) -> str:

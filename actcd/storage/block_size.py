@@ -11,12 +11,14 @@ BLOCK_BYTES_MIN: Final = 2 << 10
 BLOCK_BYTES_MAX: Final = 64 << 10
 KEYS_PER_BLOCK: Final = 8
 KEYS_BYTES_MIN: Final = 4 << 20
-"""Fewer keys take little space in any block, and say little about the later ones."""
+"""Total length of the live keys from which the size follows them. Less takes little space with any size of block."""
 
 
 def suitable_block_bytes(current_bytes: int, keys_count: int, keys_bytes: int) -> int:
     """Return the size for these live keys. A change reopens LevelDB, so it needs a factor of two."""
     if keys_bytes < KEYS_BYTES_MIN:
         return current_bytes
-    best_bytes = min(max(KEYS_PER_BLOCK * keys_bytes // keys_count, BLOCK_BYTES_MIN), BLOCK_BYTES_MAX)
-    return current_bytes if current_bytes // 2 < best_bytes < 2 * current_bytes else best_bytes
+    wanted_bytes = KEYS_PER_BLOCK * keys_bytes // keys_count
+    best_bytes = min(max(wanted_bytes, BLOCK_BYTES_MIN), BLOCK_BYTES_MAX)
+    is_near = current_bytes // 2 < best_bytes < 2 * current_bytes
+    return current_bytes if is_near else best_bytes

@@ -17,7 +17,8 @@ GROWN_PER_BYTE: Final = 16
 """The same for a put of a key with a lease and no value, including the space that is kept for its deletion."""
 
 SHORTAGE_S_MAX: Final = 4.0
-"""For this long after the space has run short, growing requests wait while the store frees its garbage."""
+"""For this long after the space has run short, growing requests wait while the store frees its garbage. A log that
+has found no space needs a margin for the same time."""
 
 PLENTY_BYTES: Final = 1 << 30
 """With more free space than this, writes are not counted: they cannot fill it between two measurements."""
@@ -124,10 +125,14 @@ class DiskSpaceMonitor:
         )
 
     def _takes_entries(self, entries_bytes: int, quarter_bytes: int, now_s: float) -> bool:
-        """After a refusal, a margin is needed. It must not last, because only further entries may free that much."""
+        """Return whether the log accepts entries.
+
+        Just after a refusal, that needs a margin. The margin ends, because only further entries may free that much.
+        """
         if entries_bytes <= 0:
             self._full_at_s = now_s
-        return entries_bytes > (quarter_bytes if now_s - self._full_at_s < SHORTAGE_S_MAX else 0)
+        was_just_full = now_s - self._full_at_s < SHORTAGE_S_MAX
+        return entries_bytes > (quarter_bytes if was_just_full else 0)
 
     def _margin_bytes(self, quarter_bytes: int) -> int:
         return 2 * quarter_bytes if self._is_refusing else quarter_bytes
