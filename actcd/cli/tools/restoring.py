@@ -86,7 +86,7 @@ def restore_options(given: Invocation, snapshot: Path, *, skip_hash_check: bool)
 
 
 def put_restored(source: str, options: RestoreOptions, restored: Restored) -> None:
-    """Print what was restored from *source*, and the notes on standard error."""
+    """Print a summary of the restore from *source*. Its notes go to standard error."""
     put_line(
         f"restored {source} to {options.data_dir}: member {restored.member_id:x} of cluster {restored.cluster_id:x}, "
         f"{restored.key_count} keys, {restored.lease_count} leases, revision {restored.revision}"

@@ -54,7 +54,7 @@ def lose_disk(server, objects, **options):
 
 
 def test_a_member_loses_its_disk_three_times(make_server, tmp_path):
-    """It restores itself, starts anew, and then refuses to guess."""
+    """A member without data restores its archive, or starts empty on request. It then chooses no timeline by itself."""
     objects = Folder(tmp_path / "archive")
     server = make_server(settings=settings(objects, restore_on_start=True, start_anew=True))
     with Client(server.endpoint) as client:
