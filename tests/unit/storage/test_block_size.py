@@ -36,13 +36,13 @@ def test_one_renewal_shrinks_the_tables_of_long_keys(tmp_path):
     rows = sorted((key + revision, b"") for key in keys for revision in (b"1", b"2"))
     sizes_bytes = []
     with closing(open_leveldb(tmp_path, durable=False)) as backend:
-        backend.write(rows)
         for key_bytes in (50, 1000, 1000):
             backend.fit_to_keys(MANY, key_bytes * MANY)
             backend.collect_garbage()
             if backend.wants_renewal:
                 backend.prepare_renewal()
                 backend.renew()
+            backend.write(rows)  # a defragmentation alone may leave a single small table as it is
             backend.compact()
             sizes_bytes.append(backend.files_bytes())
         assert (backend.openings_count, list(backend.scan(b"k", b"l"))) == (2, rows)
