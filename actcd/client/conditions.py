@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import sys
 from typing import TYPE_CHECKING, Any, NoReturn, SupportsIndex
 
 from actcd.client.items import encode, interval
-from actcd.client.log import warn_once
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -103,23 +101,21 @@ class _Content(_Field):
     def __ne__(self, other: Value) -> Condition:  # type: ignore[override]
         return self._compare(rpc.Compare.NOT_EQUAL, encode(other))
 
-    def __lt__(self, other: Value) -> Condition:
+    def __lt__(self, other: Text) -> Condition:
         return self._compare(rpc.Compare.LESS, _ordered(other))
 
-    def __gt__(self, other: Value) -> Condition:
+    def __gt__(self, other: Text) -> Condition:
         return self._compare(rpc.Compare.GREATER, _ordered(other))
 
 
 def _ordered(operand: Value) -> bytes:
-    """Encode the operand of < or >.  Warn of a number, once for each line of the program."""
-    encoded = encode(operand)
+    """Encode the operand of < or >; raises TypeError for a number."""
     if isinstance(operand, int):
-        frame = sys._getframe(2)  # noqa: SLF001 - inspect is slow to import
-        warn_once(
-            f"{frame.f_code.co_filename}:{frame.f_lineno}: etcd compares values as text, in which 9 > 100; "
-            "compare numbers in update() or transaction(), or store and compare texts of equal length, such as '009'"
+        raise TypeError(
+            "etcd compares values as text, in which 9 > 100: compare numbers in update() or transaction(), "
+            "or store and compare texts of equal length, such as '009'"
         )
-    return encoded
+    return encode(operand)
 
 
 class Key:

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from actcd.client.log import warn_once
-
 if TYPE_CHECKING:
     from datetime import timedelta
     from typing import TypeAlias
@@ -20,9 +18,9 @@ def seconds_of(duration: Duration) -> float:
 
 
 def wait_limit_s(timeout: Duration | None) -> float | None:
-    """Return the seconds for a wait, or None for no limit.  True means "block", as in threading and queue."""
+    """Return the seconds for a wait, or None for no limit.  True and -1 mean no limit, as in threading and queue."""
     if timeout is None or timeout is True:
         return None
     if isinstance(timeout, int) and timeout == -1:  # a computed rest of time is a float
-        warn_once("timeout=-1 does not wait, unlike in threading; to wait without a limit, use timeout=None")
+        return None
     return seconds_of(timeout)

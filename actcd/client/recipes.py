@@ -9,7 +9,6 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from actcd.client.items import encode, prefix_end
-from actcd.client.log import warn_once
 from actcd.proto import rpc_pb2 as rpc
 
 
@@ -61,7 +60,7 @@ class Queueing(NamedTuple):
 def prefix_of(name: str | bytes) -> bytes:
     """Return the prefix of the keys of a lock, an election or a double barrier."""
     if not encode(name):
-        warn_once("a lock, election or double barrier has an empty name, so its keys are directly below '/'")
+        raise ValueError("the name is empty: a lock, an election or a double barrier needs one, such as '/locks/job'")
     return encode(name) + b"/"
 
 

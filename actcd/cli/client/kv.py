@@ -14,6 +14,7 @@ from actcd.cli.client.calls import calling
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.options import COMMAND_TIMEOUT, GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
+from actcd.cli.names import has_etcds_name
 from actcd.cli.tools.commands import Command, Word, choice_option, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.items import prefix_end
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation, Option
 
 SECOND_THOUGHT_S = 2.0
-"""Time to interrupt the deletion of a range, as in etcdctl 3.7."""
+"""Time to interrupt the deletion of a range under the name etcdctl, as in etcdctl 3.7."""
 
 
 def _in_any_case(option: Option[str]) -> Option[str]:
@@ -62,7 +63,7 @@ _ORDER = _in_any_case(choice_option("order", "Order of the keys", ("ASCEND", "DE
 _SORT_BY = _in_any_case(choice_option("sort-by", "Sort key", ("CREATE", "KEY", "MODIFY", "VALUE", "VERSION"), ""))
 CONSISTENCY = choice_option("consistency", "l is linearizable; s may be stale, and needs only one member", ("l", "s"))
 
-_RANGE = switch("range", "Delete a range immediately, without a pause to interrupt the command")
+_RANGE = switch("range", "Confirm that the second argument is the end of a range, and not a second key")
 _PHYSICAL = switch("physical", "Wait until the old revisions are removed from the disk")
 
 _SORT_TARGETS: Final = {
@@ -89,6 +90,14 @@ def key_range(given: Invocation, at: int = 0) -> tuple[bytes, bytes]:
     if given[FROM_KEY_ON] or not key:
         return key or b"\0", FROM_KEY
     return key, prefix_end(key)
+
+
+def strict_key_range(given: Invocation, at: int = 0) -> tuple[bytes, bytes]:
+    """Like key_range(), for deletions and permissions.  An empty prefix may be a variable that is not set."""
+    found = key_range(given, at)
+    if given[PREFIX] and not given.word(at) and not has_etcds_name():
+        raise CommandError('the prefix is empty: if all keys are meant, write --from-key ""', EXIT_BAD_ARGUMENTS)
+    return found
 
 
 def hexadecimal(text: str, what: str, bits: int = 63) -> int:
@@ -152,8 +161,23 @@ def range_request(given: Invocation) -> RangeRequest:
 
 def delete_request(given: Invocation) -> DeleteRangeRequest:
     """Return the DeleteRangeRequest of the command line."""
-    key, end = key_range(given)
+    key, end = strict_key_range(given)
+    if _is_unconfirmed_range(given) and not has_etcds_name():
+        raise CommandError(
+            f"this would delete {_range_text(given)}: add --range if that is meant; "
+            "otherwise delete each key by itself, and put a key with a space in quotes",
+            EXIT_BAD_ARGUMENTS,
+        )
     return DeleteRangeRequest(key=key, range_end=end, prev_kv=given[PREVIOUS])
+
+
+def _is_unconfirmed_range(given: Invocation) -> bool:
+    return len(given.words) > 1 and not given[_RANGE]
+
+
+def _range_text(given: Invocation) -> str:
+    first, end = map(shlex.quote, given.words)
+    return f"all keys from {first} up to before {end}"
 
 
 def _get(given: Invocation) -> None:
@@ -175,10 +199,9 @@ def _get(given: Invocation) -> None:
 
 def _delete(given: Invocation) -> None:
     options, request = print_options(given), delete_request(given)
-    if len(given.words) > 1 and not given[_RANGE]:
-        first, end = map(shlex.quote, given.words)
+    if _is_unconfirmed_range(given):  # under the name etcdctl
         sys.stderr.write(
-            f"Warning: all keys from {first} up to before {end} will be deleted in {SECOND_THOUGHT_S:g} seconds, "
+            f"Warning: {_range_text(given)} will be deleted in {SECOND_THOUGHT_S:g} seconds, "
             "unless you interrupt this command; --range deletes them immediately\n"
         )
         time.sleep(SECOND_THOUGHT_S)
@@ -233,7 +256,7 @@ DELETE = Command(
     _delete,
     (_KEY, _END),
     (PREFIX, FROM_KEY_ON, PREVIOUS, _RANGE),
-    examples=("actcd del greeting", "actcd del --prefix users/"),
+    examples=("actcd del greeting", "actcd del --prefix users/", "actcd del --range users/a users/n"),
     shared=GLOBAL,
 )
 COMPACTION = Command(

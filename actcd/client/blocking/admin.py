@@ -4,15 +4,17 @@
 from __future__ import annotations
 
 import math
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Literal
 
+from actcd.client.blocking.grants import grant_exactly
 from actcd.client.blocking.membership import listed, only_at
 from actcd.client.blocking.stream import Stream
 from actcd.client.drivers.blocking import complete, run_blocking
 from actcd.client.errors import EtcdError, InvalidRequest, Unavailable
 from actcd.client.items import decode, strict_interval
-from actcd.client.log import warn_of_slash, warn_once
+from actcd.client.log import warn_of_slash
 from actcd.client.members import Alarm, Member, Permission, Snapshot, member_of
 from actcd.client.methods import METHODS
 from actcd.proto import auth_pb2
@@ -168,12 +170,14 @@ class Admin:
     def add_user(self, name: str, password: str | None) -> None:
         """Create a user.  With the *password* None, it can log in only by a certificate."""
         if password is not None and not password:
-            warn_once("a user has an empty password, so anyone can log in as it; None allows only certificates")
+            raise ValueError("the password is empty: for a user who logs in only by a certificate, pass None")
         options = auth_pb2.UserAddOptions(no_password=password is None)
         self._call("UserAdd", rpc.AuthUserAddRequest(name=name, password=password, options=options), name)
 
     def change_password(self, name: str, password: str) -> None:
         """Change the password of a user."""
+        if not password:
+            raise ValueError("the password is empty: for a user without one, call delete_user and add_user(NAME, None)")
         self._call("UserChangePassword", rpc.AuthUserChangePasswordRequest(name=name, password=password), name)
 
     def delete_user(self, name: str) -> None:
@@ -219,14 +223,15 @@ class Admin:
         prefix: Text | None = None,
         end: Text | None = None,
     ) -> None:
-        """Let *role* access a key, a prefix or a range."""
+        """Let *role* access a key, a prefix or a range.  This replaces its earlier permission for the same range."""
         kind = access.strip().upper()
         if kind not in {"READ", "WRITE", "READWRITE"}:
             raise ValueError(f"access must be 'read', 'write' or 'readwrite', not {access!r}")
         start, stop = strict_interval(key, prefix, end)
         warn_of_slash("grant_permission", start, stop)
         permission = auth_pb2.Permission(permType=kind, key=start, range_end=stop)
-        self._call("RoleGrantPermission", rpc.AuthRoleGrantPermissionRequest(name=role, perm=permission), role)
+        request = rpc.AuthRoleGrantPermissionRequest(name=role, perm=permission)
+        grant_exactly(partial(self._call, about=role), request)
 
     def revoke_permission(
         self, role: str, key: Text | None = None, *, prefix: Text | None = None, end: Text | None = None

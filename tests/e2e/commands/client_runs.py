@@ -6,6 +6,8 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
 
+import pytest
+
 from actcd.cli.client import program
 from tests.e2e.harness import LONG_TIMEOUTS
 
@@ -19,6 +21,14 @@ def standard_input(content: bytes) -> Iterator[None]:
         yield
     finally:
         sys.stdin = before
+
+
+@contextmanager
+def named_etcdctl() -> Iterator[None]:
+    """Run commands as through a link with that name."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "argv", ["/usr/local/bin/etcdctl"])
+        yield
 
 
 def run_client(*arguments: str, stdin: str = "", **environ: str) -> subprocess.CompletedProcess[str]:

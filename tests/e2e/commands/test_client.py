@@ -10,18 +10,19 @@ import signal
 import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import nullcontext
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
 from actcd import Node
-from actcd.cli.client import connection, kv
+from actcd.cli.client import connection
 from actcd.proto.rpc_pb2 import MemberListRequest
 from tests.e2e import releases
 from tests.e2e.auth_client import CHEAP
 from tests.e2e.client import CALL_TIMEOUT_S, connect
-from tests.e2e.commands.client_runs import run_client, told
+from tests.e2e.commands.client_runs import named_etcdctl, run_client, told
 from tests.e2e.commands.etcdctl_scripts import ADMIN, AUTH, KEY_VALUE, LEASES, MEMBER, TXN, Session, Step
 from tests.e2e.harness import (
     LONG_TIMEOUTS,
@@ -100,7 +101,9 @@ class OurSession(Session):
     def execute(self, words: Sequence[str], stdin: str, tool: str) -> subprocess.CompletedProcess[str]:
         if NOT_OURS.match(" ".join(words)):
             return super().execute(words, stdin, tool)
-        return run_client(f"--endpoints={self.server.endpoint}", *words, stdin=stdin, **LONG_TIMEOUTS)
+        has_empty_prefix = "" in words and "--prefix" in words  # which only etcdctl deletes and grants
+        with named_etcdctl() if has_empty_prefix else nullcontext():
+            return run_client(f"--endpoints={self.server.endpoint}", *words, stdin=stdin, **LONG_TIMEOUTS)
 
 
 class Sessions(NamedTuple):
@@ -208,17 +211,6 @@ def test_unreachable_endpoints_are_reported() -> None:
     assert done.returncode == 1
     assert done.stderr.startswith("Error: context deadline exceeded: no endpoint can be reached (127.0.0.1:1: ")
     assert done.stderr.count("Connection refused") == 2
-
-
-def test_deleting_a_range_warns_first(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    """`del a b` warns and waits before it deletes a range, because users may want to delete two keys."""
-    monkeypatch.setattr(kv, "SECOND_THOUGHT_S", 0.01)
-    for key in ("ra", "rb", "rc"):
-        told("put", key, "1", ETCDCTL_ENDPOINTS=node.endpoint)
-    done = run_client("del", "ra", "rb", ETCDCTL_ENDPOINTS=node.endpoint)
-    assert (done.returncode, done.stdout) == (0, "1\n")
-    assert "all keys from ra up to before rb will be deleted in 0.01 seconds" in done.stderr
-    assert told("del", "rb", "rd", "--range", ETCDCTL_ENDPOINTS=node.endpoint) == "2\n"
 
 
 def test_tls_is_enabled_by_scheme_or_flag(tmp_path: Path) -> None:

@@ -136,7 +136,6 @@ def snapshots(member, tmp_path):
 
 def test_flags_change_requests_and_their_output(member, tmp_path, monkeypatch):
     monkeypatch.setattr("actcd.cli.client.connection.getpass", lambda _prompt: "typed")
-    monkeypatch.setattr("actcd.cli.client.kv.SECOND_THOUGHT_S", 0)
     # A mirror's counter would print into later tests.
     monkeypatch.setattr("actcd.cli.client.mirror.Thread", lambda **_: SimpleNamespace(start=lambda: None))
     authority = Authority(tmp_path)

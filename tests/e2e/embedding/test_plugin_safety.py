@@ -22,9 +22,9 @@ early, early_async, explicit = Client(timeout=40), AsyncClient(), Client(os.envi
 
 @pytest.fixture
 def clean():
-    pytest.raises(PermissionDenied, early.delete, prefix="")
+    pytest.raises(PermissionDenied, early.delete, prefix="real")
     yield
-    pytest.raises(PermissionDenied, Client().delete, prefix="")
+    pytest.raises(PermissionDenied, Client().delete, prefix="real")
 
 @pytest.fixture
 def etcd_cluster():
@@ -32,7 +32,7 @@ def etcd_cluster():
 
 def test_with_the_fixture(clean, etcd):
     for write in (
-        lambda: early.delete(prefix=""),
+        lambda: early.delete(prefix="real"),
         lambda: early.txn(then=[Txn(then=[Delete("real")])]),
         lambda: early.admin.add_role("a"),
         lambda: asyncio.run(early_async.put("real", "changed")),
@@ -58,12 +58,12 @@ early = Client(timeout=40)
 @pytest.fixture(scope="session")
 def of_both():
     yield
-    pytest.raises(PermissionDenied, early.delete, prefix="")
+    pytest.raises(PermissionDenied, early.delete, prefix="real")
 
 @pytest.fixture(scope="module")
 def of_a_unit_test():
     yield
-    pytest.raises(PermissionDenied, early.delete, prefix="")
+    pytest.raises(PermissionDenied, early.delete, prefix="real")
 
 @pytest.fixture(scope="module")
 def staging():

@@ -88,7 +88,7 @@ def node():
         lambda client: client.put("g/" + "long" * 5000, "bad", previous=True),
         lambda client: client.delete("g/kept"),
         lambda client: client.delete("a", end="g/l"),
-        lambda client: client.delete(prefix=""),
+        lambda client: client.delete("\0", end="\0"),
         lambda client: client.txn(then=[Put("other", "x"), Put("g/a", "bad")]),
         lambda client: client.txn(then=[Put("g/a", "good")], otherwise=[Txn(otherwise=[Delete(prefix="g")])]),
     ],

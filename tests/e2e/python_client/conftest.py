@@ -50,7 +50,7 @@ def make_client(request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
 def client(make_client: Callable[..., Any], member: Server) -> Any:
     """A client of each form, of each program, whose store is empty."""
     made = make_client(member.endpoint)
-    made.delete(prefix="")
+    made.delete("\0", end="\0")
     return made
 
 

@@ -26,7 +26,7 @@ def patient_close(monkeypatch):
 @pytest.fixture
 def other(member):
     with Client(member.endpoint, timeout=WAIT_S) as made:
-        made.delete(prefix="")
+        made.delete("\0", end="\0")
         yield made
 
 

@@ -169,7 +169,7 @@ def test_a_namespace_hides_its_prefix(client, make_client, member):
         assert not inside.lock("lock").acquire(timeout=0)
     with pytest.raises(InvalidRequest, match="key is not provided"):
         inside.put("", 1)
-    assert keys(inside.delete(prefix="", previous=True)) == "a"
+    assert keys(inside.delete("\0", end="\0", previous=True)) == "a"
     assert keys(client.range(prefix="")) == "aab"
 
 
@@ -190,7 +190,7 @@ def test_fragments_are_joined(client):
     for key in "abc":
         client.put(key, b"x" * 1_000_000)
     with client.watch(prefix="", previous=True, fragments=True) as watch:
-        client.delete(prefix="")
+        client.delete("\0", end="\0")
         assert keys(next(iter(watch.revisions()))) == "abc"
 
 

@@ -202,7 +202,7 @@ def test_keys_may_be_deleted_during_an_iteration_over_a_cache(client):
         client.put(key, 1)
     cache = client.cache(prefix="")
     for key, item in cache.items():
-        client.delete(prefix="")
+        client.delete("\0", end="\0")
         cache.wait_for(client.revision())
         assert item.key == key
     assert cache.copy() == {}

@@ -56,7 +56,7 @@ def options(request, plain_options):
 @pytest.fixture
 def other(options):
     with Client(**options) as made:
-        made.delete(prefix="")
+        made.delete("\0", end="\0")
         yield made
 
 

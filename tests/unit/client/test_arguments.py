@@ -80,16 +80,6 @@ def test_the_start_revision_in_a_confirmation_is_not_seen():
     assert not cursor.has_gone_back(response(2, created=True))
 
 
-def test_ordering_a_value_by_a_number_warns_once_for_each_line(caplog):
-    value = Key("a").value
-    assert [(value == 100).value, (value > "100").value] == [b"100"] * 2
-    assert not caplog.messages
-    for number in range(3):
-        assert (value > number).value == b"%d" % number
-        assert (value < number).value == b"%d" % number
-    assert [each.startswith(__file__) and "9 > 100" in each for each in caplog.messages] == [True, True]
-
-
 @pytest.mark.parametrize(("method", "argument"), [("register", "a"), ("cache", "a"), ("keep_lease", 7)])
 def test_a_call_that_is_never_awaited_warns(method, argument, caplog):
     call = getattr(AsyncClient("unix:///absent"), method)

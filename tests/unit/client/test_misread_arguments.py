@@ -4,7 +4,7 @@ None turns off a protection, widens a deletion, or chooses another store in sile
 documented default means what the manual says.
 """
 
-from contextlib import suppress
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -13,7 +13,7 @@ import actcd  # noqa: F401 - the table uses these names
 from actcd import testing  # noqa: F401
 from actcd.archive import Archive, ArchiveError  # noqa: F401
 from actcd.client import AsyncClient, Client, Delete, Get, Key, Put, Transaction, Unavailable  # noqa: F401
-from actcd.client.log import warn_once
+from actcd.client.durations import wait_limit_s  # noqa: F401
 from actcd.proto import rpc_pb2 as rpc  # noqa: F401
 from actcd.testing import pytest_plugin
 
@@ -21,8 +21,12 @@ ABSENT = "unix:///absent"
 REFUSED = (TypeError, ValueError)
 
 
-def warns(text):
-    return SimpleNamespace(warning=text)
+def refused(text):
+    """An error whose message has this text, which names the explicit form."""
+    return SimpleNamespace(text=text)
+
+
+ALL_KEYS = refused(r"'\0' and end='\0'")
 
 
 def endpoints(*given, **options):
@@ -60,7 +64,9 @@ TABLE = {
     # Users.
     "checks(user='', password='secret')": REFUSED,
     "checks(user='ann', password=None)": REFUSED,
-    "client().admin.add_user('ann', '')": warns("empty password"),
+    "client().admin.add_user('ann', '')": refused("pass None"),
+    "client().admin.change_password('ann', '')": refused("add_user"),
+    "client().admin.change_password('ann', None)": refused("add_user"),
     "client().admin.add_user('ann', None)": Unavailable,
     "client().admin.grant_permission('role', 'read', '/a', end='')": REFUSED,
     "client().admin.grant_permission('role', 'read', '')": REFUSED,
@@ -90,7 +96,7 @@ TABLE = {
     "endpoints('a:None')": REFUSED,
     "endpoints('')": REFUSED,
     "endpoints([None])": REFUSED,
-    "endpoints('a', namespace=None)": warns("all keys of the store"),
+    "endpoints('a', namespace=None)": refused("namespace=''"),
     "client().admin.defragment(None)": REFUSED,
     "client().admin.defragment('')": REFUSED,
     # Deletions.
@@ -98,9 +104,12 @@ TABLE = {
     "client().txn(then=[Delete('/a', end=b'')])": REFUSED,
     "Delete('/a', end=None).request().range_end": b"",
     r"Delete('/a', end='\0').request().range_end": b"\0",
-    "client().delete(prefix='')": warns("all keys"),
-    "client().admin.grant_permission('role', 'read', prefix=b'')": warns("all keys"),
-    "Delete(prefix='').request() == Delete('\\0', end='\\0').request()": True,
+    "client().delete(prefix='')": ALL_KEYS,
+    "client().admin.grant_permission('role', 'read', prefix=b'')": ALL_KEYS,
+    "client().admin.revoke_permission('role', prefix='')": ALL_KEYS,
+    "client().txn(then=[Delete(prefix=b'')])": ALL_KEYS,
+    r"client().delete('\0', end='\0')": Unavailable,
+    "client().delete(prefix='/')": Unavailable,
     "client().delete('')": REFUSED,
     "client().delete(None)": REFUSED,
     "client().delete(prefix=None)": REFUSED,
@@ -110,11 +119,19 @@ TABLE = {
     "client().queue(None)": REFUSED,
     "client().revoke_lease(None)": REFUSED,
     # Reads, watches and conditions.
-    "Get('/a', end='').request().range_end": b"\0",
-    "client().range('/a', end='')": warns("all later keys"),
-    "Key('/a', end='')": warns("all later keys"),
-    "AsyncClient(ABSENT).watch('/a', end='')": warns("all later keys"),
-    "bool(client().range(prefix='/a'))": warns("always true"),
+    "Get('/a', end='').request()": refused("all later keys"),
+    "client().count(prefix='')": Unavailable,
+    "Key('/a').value > 100": refused("9 > 100"),
+    "100 > Key('/a').value": refused("9 > 100"),
+    "(Key('/a').value > '100').value": b"100",
+    "(Key('/a').value == 100).value": b"100",
+    "wait_limit_s(-1)": None,
+    "wait_limit_s(-1.0)": -1.0,
+    "wait_limit_s(-2)": -2,
+    "client().range('/a', end='')": refused("all later keys"),
+    "Key('/a', end='')": refused("all later keys"),
+    "AsyncClient(ABSENT).watch('/a', end='')": refused("all later keys"),
+    "bool(client().range(prefix='/a'))": refused("count"),
     "client().get('/a', local='false')": REFUSED,
     "client().txn(when=None)": REFUSED,
     "client().txn(when=[None])": REFUSED,
@@ -132,11 +149,11 @@ TABLE = {
     "client().admin.add_member('http://a:1', learner='false')": REFUSED,
     "client().keep_lease(None)": REFUSED,
     # Recipes.
-    "client().lock('')": warns("empty name"),
-    "client().read_lock('')": warns("empty name"),
-    "client().semaphore('', 2)": warns("empty name"),
-    "client().election('')": warns("empty name"),
-    "client().double_barrier('', 2)": warns("empty name"),
+    "client().lock('')": refused("name is empty"),
+    "client().read_lock('')": refused("name is empty"),
+    "client().semaphore('', 2)": refused("name is empty"),
+    "client().election('')": refused("name is empty"),
+    "client().double_barrier('', 2)": refused("name is empty"),
     "client().lock(None)": REFUSED,
     "client().lock('a', ttl=None).acquire()": REFUSED,
     "client().lock('a').acquire(1, blocking=None)": Unavailable,
@@ -159,14 +176,12 @@ TABLE = {
 
 
 @pytest.mark.parametrize(("call", "expected"), TABLE.items(), ids=TABLE)
-def test_no_argument_is_misread(call, expected, caplog):
-    warn_once.cache_clear()
+def test_no_argument_is_misread(call, expected):
     if isinstance(expected, type | tuple):
         with pytest.raises(expected):
             eval(call)
     elif isinstance(expected, SimpleNamespace):
-        with suppress(Unavailable):
+        with pytest.raises(REFUSED, match=re.escape(expected.text)):
             eval(call)
-        assert expected.warning in caplog.text
     else:
         assert eval(call) == expected

@@ -1,0 +1,91 @@
+"""A slip that would delete or permit more than was meant is an error, except under the name etcdctl."""
+
+import shlex
+
+import pytest
+
+from actcd.cli.client import kv
+from actcd.client import Permission
+from actcd.testing import Node
+from tests.e2e.commands.client_runs import named_etcdctl, run_client, told
+from tests.e2e.harness import LONG_TIMEOUTS
+
+pytestmark = pytest.mark.e2e
+
+KEYS = {"a": "", "ab": "", "b": ""}
+ALL_KEYS = '--from-key ""'
+SLIPS = [
+    ("del '' --prefix", "", ALL_KEYS),
+    ("del a b", "", "all keys from a up to before b: add --range"),
+    ("txn", '\ndel "" --prefix\n\n\n', ALL_KEYS),
+    ("txn", "\ndel a b\n\n\n", "add --range"),
+    ("role grant-permission some read '' --prefix", "", ALL_KEYS),
+    ("role revoke-permission all '' --prefix", "", ALL_KEYS),
+    ("user add new:", "", "--no-password"),
+    ("user add new --interactive=false", "\n", "--no-password"),
+    ("user passwd ann --interactive=false", "", "--no-password"),
+]
+
+
+@pytest.fixture(scope="module")
+def shared():
+    with Node(settings={"bcrypt-cost": 4}) as node:
+        yield node
+
+
+@pytest.fixture
+def node(shared):
+    admin = shared.client.admin
+    for name in admin.users():
+        admin.delete_user(name)
+    for name in admin.roles():
+        admin.delete_role(name)
+    admin.add_user("ann", "secret")
+    admin.add_role("some")
+    admin.add_role("all")
+    admin.grant_permission("all", "read", "\0", end="\0")
+    shared.put(KEYS)
+    return shared
+
+
+def run(node, line, stdin=""):
+    return run_client(*shlex.split(line), stdin=stdin, ETCDCTL_ENDPOINTS=node.endpoint, **LONG_TIMEOUTS)
+
+
+def state_of(node):
+    return node.dump(), told("auth", "status", ETCDCTL_ENDPOINTS=node.endpoint)
+
+
+@pytest.mark.parametrize(("line", "stdin", "advice"), SLIPS)
+def test_a_slip_changes_nothing_except_under_the_name_etcdctl(node, line, stdin, advice, monkeypatch):
+    before = state_of(node)
+    done = run(node, line, stdin)
+    assert (done.returncode, done.stdout, state_of(node)) == (128, "", before)
+    assert advice in done.stderr
+    monkeypatch.setattr(kv, "SECOND_THOUGHT_S", 0.01)
+    with named_etcdctl():
+        done = run(node, line, stdin)
+    assert (done.returncode, "will be deleted in 0.01 seconds" in done.stderr) == (0, line == "del a b")
+    assert state_of(node) != before
+
+
+@pytest.mark.parametrize(
+    ("line", "stdin", "left"),
+    [
+        ("del --from-key ''", "", []),
+        ("del a b --range", "", ["b"]),
+        ("del a --prefix", "", ["b"]),
+        ("del a", "", ["ab", "b"]),
+        ("txn", "\ndel a b --range\n\n\n", ["b"]),
+        ("get '' --prefix", "", list(KEYS)),
+    ],
+)
+def test_the_explicit_forms_work(node, line, stdin, left):
+    done = run(node, line, stdin)
+    assert (done.returncode, done.stderr, list(node.dump())) == (0, "", left)
+
+
+def test_a_grant_replaces_the_permission_for_its_range(node):
+    for line in ("read a", "readwrite a --prefix", "read a --prefix", "read a --prefix"):
+        assert run(node, f"role grant-permission some {line}").stdout == "Role some updated\n"
+    assert node.client.admin.permissions("some") == [Permission("read", "a", ""), Permission("read", "a", "b")]
