@@ -40,6 +40,7 @@ from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE
 from actcd.daemon.server import REFUSALS, StartError, launch
 from actcd.daemon.temporary_folder import TemporaryFolder
 from actcd.daemon.wiring.extension_loader import find_extensions
+from actcd.files.withheld import withhold_socket
 from actcd.inputs.paths import forced, working_folder
 from actcd.net.ports import check_port, reserve_port
 from actcd.waiting import wait_for_event, wait_interruptibly
@@ -82,12 +83,15 @@ def _leave(code: int) -> None:
     raise _Left(code)
 
 
-_launched: dict[Node, int] = {}
-"""The nodes that have not been stopped, each with the id of its process: a forked child must leave them alone."""
+_launched: list[Node] = []
+"""The nodes that have not been stopped."""
+
+client_ports: set[int] = set()
+"""The ports of all nodes that this program has created."""
 
 
 def _close_launched() -> None:
-    running = [node for node, process_id in list(_launched.items()) if process_id == os.getpid()]
+    running = [node for node in list(_launched) if not node._is_inherited]  # noqa: SLF001 - its own module
     has_failed = hasattr(sys, "last_value")  # the program's traceback explains its end
     if running and not has_failed and not any(node._is_awaited for node in running):  # noqa: SLF001 - its own module
         with suppress(AttributeError, OSError, ValueError):  # standard error may be closed
@@ -101,7 +105,17 @@ _at_exit = AtExit(_close_launched)
 
 
 class ManagedServer(ABC):
-    """A server for a ``with`` block, which starts it, and stops it in any case."""
+    """A server for a ``with`` block, which starts it, and stops it in any case.
+
+    Only the process that has started it can end it.  In a forked child, stop() and close() have no effect.
+    """
+
+    _process_id = 0
+    """The process that has started it; 0 before that."""
+
+    @property
+    def _is_inherited(self) -> bool:
+        return self._process_id not in {0, os.getpid()}
 
     @abstractmethod
     def start(self) -> Self:
@@ -163,6 +177,7 @@ class Node(ManagedServer):
         self._reservations = ExitStack()
         self.port, self.peer_port = port or self._reserve_port(), self._reserve_port()
         """Ports for clients, and for other members."""
+        client_ports.add(self.port)
         self.name = name
         self._temporary: TemporaryFolder | None = None
         if data_dir is None:  # the start creates it: Ctrl+C may come before the caller can close the node
@@ -251,6 +266,7 @@ class Node(ManagedServer):
     def launch(self) -> None:
         """Start it without waiting until it serves, because one of several members may need the others for that."""
         assert self._thread is None, "it runs already"
+        self._process_id = os.getpid()
         config = self.config()
         self._reserve_data_dir()
         logger = self._make_logger(config.logging)
@@ -272,7 +288,7 @@ class Node(ManagedServer):
             self._thread = threading.Thread(
                 target=self._run, args=(begin, launched), name=f"Node {self.name}", daemon=True
             )
-            _launched[self] = os.getpid()
+            _launched.append(self)
             _at_exit.cover_this_process()
             self._thread.start()
             wait_interruptibly(launched.exception, TimeoutError)  # not result(), which raises the start's own timeouts
@@ -299,7 +315,7 @@ class Node(ManagedServer):
 
     def stop(self) -> None:
         """Stop it gracefully.  No effect if it does not run.  Raises NodeError if it has crashed."""
-        if self._thread is None:
+        if self._thread is None or self._is_inherited:
             return
         self._finish()
         self._running = self._host = None
@@ -316,6 +332,8 @@ class Node(ManagedServer):
 
     def close(self) -> None:
         """Stop it, release its ports, and remove the data of a temporary node."""
+        if self._is_inherited:
+            return
         try:
             self.stop()
         finally:
@@ -333,7 +351,7 @@ class Node(ManagedServer):
             self._temporary.reserve()
 
     def _reserve_port(self) -> int:
-        return int(self._reservations.enter_context(reserve_port()).getsockname()[1])
+        return int(self._reservations.enter_context(withhold_socket(reserve_port())).getsockname()[1])
 
     def _finish(self) -> None:
         """Stop its thread, and wait for the end.  No effect if there is none."""
@@ -347,7 +365,8 @@ class Node(ManagedServer):
         # during join(), Python considers the thread dead, so the event is checked, too.
         is_over = not thread.is_alive() or self._over.wait(STOP_TIMEOUT_S)
         self._thread = None
-        _launched.pop(self, None)
+        with suppress(ValueError):  # Ctrl+C may have interrupted launch()
+            _launched.remove(self)
         if not is_over:
             raise TimeoutError(f"the node {self.name} does not stop within {STOP_TIMEOUT_S} s")
         if thread.is_alive():

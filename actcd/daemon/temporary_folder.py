@@ -18,6 +18,8 @@ from pathlib import Path
 from secrets import token_hex
 from typing import Final
 
+from actcd.files import withheld
+
 _LOCKS: Final = f"actcd-{'[0-9a-f]' * 16}.lock"
 
 
@@ -27,24 +29,30 @@ class TemporaryFolder:
     def __init__(self) -> None:
         self.path: Final = Path(tempfile.gettempdir(), f"actcd-{token_hex(8)}")
         self._descriptor: int | None = None
+        self._process_id = 0
+        """The process that has reserved the name."""
 
     def reserve(self) -> None:
         """Lock the name, and remove the folders of programs that have ended.  Without locks, such folders stay."""
         if self._descriptor is not None:
             return
+        self._process_id = os.getpid()
         with suppress(OSError):
             for lock in self.path.parent.glob(_LOCKS):
                 _remove_if_abandoned(lock)
-            self._descriptor = os.open(self.path.with_suffix(".lock"), os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
+            descriptor = os.open(self.path.with_suffix(".lock"), os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
+            self._descriptor = withheld.withhold(descriptor)
             fcntl.flock(self._descriptor, fcntl.LOCK_EX)
             os.write(self._descriptor, _host())  # last, so that it never looks abandoned
 
     def remove(self) -> None:
-        """Remove the folder and its lock.  The name can be reserved again."""
+        """Remove the folder and its lock, if this process has reserved the name.  It can be reserved again."""
+        if self._process_id != os.getpid():
+            return
         _remove(self.path)
         descriptor, self._descriptor = self._descriptor, None
         if descriptor is not None:
-            os.close(descriptor)
+            withheld.close(descriptor)
 
 
 def _host() -> bytes:

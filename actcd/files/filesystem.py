@@ -16,7 +16,7 @@ import sys
 import time
 from typing import TYPE_CHECKING, Protocol
 
-from actcd.files import btrfs_quota
+from actcd.files import btrfs_quota, withheld
 from actcd.files.datasync import datasync, sync_path
 from actcd.files.errors import DISK_FULL_ERRNOS, FileLocked, add_name, naming
 from actcd.files.piecewise_delete import delete_in_pieces
@@ -226,6 +226,7 @@ class PosixFile(File):
 
     @override
     def lock(self) -> None:
+        withheld.withhold(self._descriptor)
         # A killed process keeps its files and locks while the kernel finishes its last sync.
         until_s = time.monotonic() + _LAST_SYNC_S
         while not self._lock_now():
@@ -247,7 +248,7 @@ class PosixFile(File):
 
     @override
     def close(self) -> None:
-        os.close(self._descriptor)
+        withheld.close(self._descriptor)
 
 
 class UnsyncedFile(PosixFile):

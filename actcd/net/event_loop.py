@@ -12,6 +12,7 @@ from contextlib import suppress
 from ssl import SSLError
 from typing import Any
 
+from actcd.files.withheld import withhold_socket
 from actcd.net.selector import new_selector
 
 
@@ -76,11 +77,11 @@ class EventLoop(asyncio.SelectorEventLoop):
     def __init__(self) -> None:
         super().__init__(new_selector())
 
-    def _make_socket_transport(self, *arguments: Any, **options: Any) -> Any:
-        return _Transport(self, *arguments, **options)
+    def _make_socket_transport(self, connected: Any, *arguments: Any, **options: Any) -> Any:
+        return _Transport(self, withhold_socket(connected), *arguments, **options)
 
     def _make_ssl_transport(self, connected: Any, *arguments: Any, **options: Any) -> Any:
         for_tls = {name: options.pop(name) for name in list(options) if name.startswith(("server_", "ssl_"))}
         tls = TlsProtocol(self, *arguments, **for_tls)
-        _Transport(self, connected, tls, **options)
+        _Transport(self, withhold_socket(connected), tls, **options)
         return tls._app_transport  # noqa: SLF001

@@ -7,6 +7,7 @@ always reach every node.
 from __future__ import annotations
 
 import asyncio
+import os
 import threading
 import time
 from collections import Counter
@@ -56,6 +57,7 @@ class Cluster(ManagedServer):
         if size < 1:
             raise ValueError(f"a cluster has at least one member, not {size}")
         self._data = read_data(data)
+        self._process_id = os.getpid()
         self._all = ExitStack()
         self._client: Client | None = None
         self._loop = asyncio.new_event_loop()
@@ -109,6 +111,8 @@ class Cluster(ManagedServer):
 
     def close(self) -> None:
         """Stop all members and remove their temporary data."""
+        if self._is_inherited:
+            return
         if self._client is not None:
             self._client.close()
         self._all.close()

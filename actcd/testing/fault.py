@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import TYPE_CHECKING, Self
 
 if TYPE_CHECKING:
@@ -18,11 +19,12 @@ class Fault:
 
     def __init__(self, undo: Callable[[], object]) -> None:
         self._undo: Callable[[], object] | None = undo
+        self._process_id = os.getpid()
 
     def undo(self) -> None:
-        """End the fault.  Repeated calls have no effect."""
+        """End the fault.  Repeated calls have no effect, and neither have those of a forked child."""
         undo, self._undo = self._undo, None
-        if undo is not None:
+        if undo is not None and self._process_id == os.getpid():
             undo()
 
     def __enter__(self) -> Self:

@@ -62,6 +62,7 @@ class ProcessNode(Node):
 
     def launch(self) -> None:
         """Start the process without waiting until it serves."""
+        self._process_id = os.getpid()
         self.restore()
         self._create_log()
         self._watchdog = self._watchdog or Watchdog()
@@ -73,6 +74,7 @@ class ProcessNode(Node):
         with self._log.path.open("ab") as log:
             self._process = subprocess.Popen(  # noqa: S603 - the tests choose the program
                 [*self._program, "--config-file", str(config)],
+                cwd=self._working_dir or None,
                 env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
@@ -104,6 +106,8 @@ class ProcessNode(Node):
 
     def close(self) -> None:
         """Kill it, release its ports, and remove its log and the data of a temporary node."""
+        if self._is_inherited:
+            return
         try:
             super().close()
         finally:
@@ -139,6 +143,8 @@ class ProcessNode(Node):
         raise UnsupportedError(f"only nodes in the test process support {what}: see --etcd-process and --etcd-binary")
 
     def _end(self, number: signal.Signals) -> None:
+        if self._is_inherited:
+            return
         self.resume()
         self._store.close()
         process, self._process = self._process, None

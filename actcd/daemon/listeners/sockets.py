@@ -9,6 +9,7 @@ import stat
 from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING
 
+from actcd.files.withheld import withhold_socket
 from actcd.net.keep_alive import keep_alive
 
 if TYPE_CHECKING:
@@ -74,7 +75,7 @@ def listen_tcp(host: str, port: int, *, reuse_port: bool = False, both_families:
         made.listen(LISTEN_BACKLOG)
         made.setblocking(False)
         failed.pop_all()
-    return made
+    return withhold_socket(made)
 
 
 def file_of(listening: socket.socket) -> str:
@@ -97,7 +98,7 @@ def _listen_unix(path: str) -> socket.socket:
         made.listen(LISTEN_BACKLOG)
         made.setblocking(False)
         failed.pop_all()
-    return made
+    return withhold_socket(made)
 
 
 def _remove_stale(path: str) -> None:

@@ -33,6 +33,7 @@ def etcd_cluster():
 def test_with_the_fixture(clean, etcd):
     for write in (
         lambda: early.delete(prefix="real"),
+        lambda: explicit.put("real", "changed"),
         lambda: early.txn(then=[Txn(then=[Delete("real")])]),
         lambda: early.admin.add_role("a"),
         lambda: asyncio.run(early_async.put("real", "changed")),
@@ -41,7 +42,10 @@ def test_with_the_fixture(clean, etcd):
             write()
     assert early.get("real") == early.txn(then=[Get("real")]).item(0)
     assert early.admin.alarms() == []
-    explicit.put("explicit", "")
+    with pytest.raises(PermissionDenied):
+        Client(explicit.endpoints[0].replace("127.0.0.1", "LOCALHOST")).delete("real")
+    with Client(os.environ["ANOTHER"], timeout=40) as another:
+        another.put("another", "")
     with Client(timeout=40) as own:
         own.put("own", "")
 
@@ -77,6 +81,48 @@ def test_unit(of_a_unit_test, etcd): pass
 def test_last_unit(of_both, etcd): pass
 """
 
+WEB_PROJECT = {
+    "web.py": "def pytest_load_initial_conftests(): import settings",  # as pytest-django does
+    "settings.py": "import os; ADDRESS = os.environ['ETCD_ENDPOINTS']",
+    "conftest.py": """
+import atexit, os
+from actcd.testing import Node
+
+NODE = Node().start(100)
+atexit.register(NODE.close)
+os.environ["ETCD_ENDPOINTS"] = NODE.url
+""",
+}
+
+WEB_TESTS = """
+import os, settings
+from actcd import Client
+
+OWN = os.environ["ETCD_ENDPOINTS"]
+
+def test_reset(etcd):
+    etcd.put({"/flags/a": ""})
+    with Client(settings.ADDRESS, timeout=40) as client:
+        client.delete(prefix="/flags/")
+    assert etcd.dump() == {}
+
+def test_a_node_of_the_suite_is_no_real_store(etcd):
+    with Client(OWN, timeout=40) as client:
+        client.put("own", "")
+"""
+
+PATHS = """
+import pytest
+
+@pytest.mark.etcd(data="seed.yaml", settings={"log-outputs": ["node.log"]})
+def test_beside(etcd):
+    assert etcd.dump() == {"a": "beside"}
+
+@pytest.mark.etcd(data="tests/seed.yaml")
+def test_above(etcd_node):
+    assert etcd_node.dump() == {"a": "beside"}
+"""
+
 KILLED = """
 import functools, os, pathlib, signal
 from actcd.testing import Node
@@ -100,9 +146,37 @@ def run_pytest(folder, source, **variables):
 
 
 def test_a_client_from_before_the_fixture_does_not_write_to_the_cluster_of_the_shell(tmp_path):
-    with Node(data={"real": "kept"}) as real:
-        assert "2 passed in" in run_pytest(tmp_path, EARLY_CLIENTS, ETCDCTL_ENDPOINTS=real.url)
-        assert real.dump() == {"real": "kept", "explicit": "", "without": ""}
+    with Node(data={"real": "kept"}) as real, Node() as another:
+        assert "2 passed in" in run_pytest(tmp_path, EARLY_CLIENTS, ETCDCTL_ENDPOINTS=real.url, ANOTHER=another.url)
+        assert (real.dump(), another.dump()) == ({"real": "kept", "without": ""}, {"another": ""})
+
+
+@pytest.mark.parametrize(
+    ("early", "flag", "outcome"),
+    [
+        ("false", "", "1 failed, 1 passed"),
+        ("true", "", "2 passed"),
+        pytest.param("true", "--etcd-process", "2 passed", marks=pytest.mark.extended),
+    ],
+)
+def test_settings_that_a_plugin_imports_first_do_not_lead_to_the_cluster_of_the_shell(early, flag, outcome, tmp_path):
+    (tmp_path / "pytest.ini").write_text(f"[pytest]\netcd_early = {early}\npythonpath = .\naddopts = -p web {flag}\n")
+    for name, text in WEB_PROJECT.items():
+        (tmp_path / name).write_text(text)
+    with Node(data={"/flags/a": "kept"}) as real:
+        output = run_pytest(tmp_path, WEB_TESTS, ETCD_ENDPOINTS=real.url)
+        assert (f"{outcome} in" in output, "etcd_early = true" in output) == (True, early == "false"), output
+        assert ("the program has ended" in output, real.dump()) == (False, {"/flags/a": "kept"})
+
+
+@pytest.mark.parametrize("folder", [".", "tests"])
+def test_paths_in_a_mark_do_not_depend_on_the_folder_of_the_start(folder, tmp_path):
+    (tmp_path / "tests").mkdir()
+    files = {"pytest.ini": "", "seed.yaml": "a: above", "tests/seed.yaml": "a: beside", "tests/test_paths.py": PATHS}
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    assert "2 passed" in run_pytest(tmp_path / folder, "")
+    assert [each.parent for each in tmp_path.rglob("node.log")] == [tmp_path]
 
 
 def test_only_the_fixtures_of_other_tests_may_clean_up_in_the_cluster_of_the_shell(tmp_path):

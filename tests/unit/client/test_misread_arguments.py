@@ -43,8 +43,7 @@ def client():
 
 
 def node_maker(binary):
-    options = {"--etcd-binary": binary}
-    return pytest_plugin._make_node(SimpleNamespace(config=SimpleNamespace(getoption=options.get)))
+    return pytest_plugin._node_maker(None, SimpleNamespace(etcd_binary=binary))
 
 
 TABLE = {
