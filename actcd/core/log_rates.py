@@ -31,6 +31,7 @@ RATES: Final = {
     "archive-awaits-promotion": Rate(1, 60.0, ("extension",)),
     "archive-interrupted": Rate(1, 60.0, ("extension", "job", "error", "since")),
     "archive-job-failed": Rate(1, 60.0, ("extension", "job", "error", "since")),
+    "audit-not-rotated": Rate(1, 3600.0, ("extension",)),
     "auth-changed": Rate(1000, 0.1),
     "call-crashed": Rate(1, 10.0),
     "connection-ended": Rate(1, 1.0, ("peer",)),

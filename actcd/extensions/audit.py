@@ -59,9 +59,7 @@ class AuditActor(ExtensionActor):
 
     def setup(self) -> None:
         options: AuditOptions = self.node.options
-        path = Path(options.path)
-        path.parent.mkdir(parents=True, exist_ok=True)
-        self._file = RotatedFile(path, options.max_size_mib * MIB, options.max_files)
+        self._file = RotatedFile(Path(options.path), options.max_size_mib * MIB, options.max_files)
         self._reads = options.reads
 
     def handle(self, message: object) -> None:
@@ -75,6 +73,8 @@ class AuditActor(ExtensionActor):
             lines.append({"member": member, "lost": message.lost})
         if lines:
             self._file.write(b"".join(json.dumps(line, separators=(",", ":")).encode() + b"\n" for line in lines))
+            if self._file.rotation_error:
+                self.node.logger.warning("the audit log cannot be rotated", error=self._file.rotation_error)
 
     def teardown(self) -> None:
         """Make the log durable, and close it."""

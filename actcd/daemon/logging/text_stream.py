@@ -1,17 +1,16 @@
-"""Open files as log outputs, including standard output and standard error in programs that have replaced them."""
+"""Standard output and standard error as log outputs, also in programs that have replaced them."""
 
 from __future__ import annotations
 
 import os
 import stat
-import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, BinaryIO, TextIO
 
+from actcd.files.log_file import write_all
+
 if TYPE_CHECKING:
     from actcd.daemon.logging.logger import LogStream
-
-_RETRY_S = 0.01
 
 
 def bytes_stream(stream: TextIO | None) -> LogStream:
@@ -38,12 +37,7 @@ class PipeStream:
         self._file = file
 
     def write(self, line: bytes, /) -> None:
-        """Write all of *line*, also if another process has made the descriptor non-blocking."""
-        while line:
-            try:
-                line = line[os.write(self._file.fileno(), line) :]
-            except BlockingIOError:
-                time.sleep(_RETRY_S)  # select() fails for descriptors above 1023, and macOS' poll() for terminals
+        write_all(self._file.fileno(), line)
 
     def flush(self) -> None:
         """Do nothing: there is no buffer."""

@@ -11,6 +11,7 @@ from unittest.mock import Mock
 from actcd.config.schema import Logging
 from actcd.daemon.logging import backlog, logger, text_stream
 from actcd.daemon.logging.backlog import Backlog, finish_logs
+from actcd.files import log_file
 
 
 class Stalling(io.BytesIO):
@@ -127,6 +128,6 @@ def test_without_a_thread_the_caller_writes_its_lines(monkeypatch):
 
 def test_a_full_non_blocking_pipe_with_a_high_descriptor_gets_the_whole_line(monkeypatch):
     write = Mock(side_effect=[2, BlockingIOError, 2])
-    monkeypatch.setattr(text_stream, "os", Mock(write=write))
+    monkeypatch.setattr(log_file, "os", Mock(write=write))
     text_stream.PipeStream(Mock(fileno=lambda: 5000)).write(b"line")
     assert [call.args[1] for call in write.mock_calls] == [b"line", b"ne", b"ne"]
