@@ -34,7 +34,7 @@ def statvfs(path, real=os.statvfs):
     return os.statvfs_result((*found[:2], *[1 << 30] * 3, *found[5:]), {"f_fsid": found.f_fsid})
 os.statvfs = statvfs
 from actcd.storage import block_size
-block_size.KEYS_BYTES_MIN = 1 << 60  # these tests expect a reopening only after a failed write
+block_size.KEYS_BYTES_MIN = 1 << 60  # a renewal frees space, which the ballast must have taken
 from actcd.cli.__main__ import main
 main()
 """
