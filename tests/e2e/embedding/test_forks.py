@@ -53,6 +53,15 @@ with {server} as server:
 assert not node.data_dir.exists()
 """
 
+AFTER_A_NODE = """
+with Node():
+    pass
+files = [open(f"own-{number}", "wb", buffering=0) for number in range(100)]  # with the numbers that it has had
+with Pool(1) as pool:
+    pool.starmap(os.write, [(each.fileno(), b"kept") for each in files])
+print(*{open(each.name).read() for each in files})
+"""
+
 STARTED_BY_THE_CHILD = """
 node = Node()
 if not (child := os.fork()):
@@ -70,6 +79,7 @@ def leaving(server, fork="os.fork", leave="sys.exit()"):
 
 PROGRAMS = {
     "beside a pool": BESIDE_A_POOL,
+    "a pool after a node": AFTER_A_NODE,
     "node": leaving("Node()"),
     "cluster": leaving("testing.Cluster(1)"),
     "without hooks": leaving("Node()", "fork_without_hooks", "server.close(); os._exit(0)"),
@@ -79,7 +89,7 @@ PROGRAMS = {
 }
 
 
-@pytest.mark.parametrize("name", sampled(PROGRAMS, "beside a pool", "node", "cluster"))
+@pytest.mark.parametrize("name", sampled(PROGRAMS, "beside a pool", "a pool after a node", "node", "cluster"))
 def test_a_child_does_not_disturb_a_node(name, tmp_path):
     command = [sys.executable, "-W", "ignore::DeprecationWarning", "-c", PRELUDE + PROGRAMS[name]]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
