@@ -49,8 +49,11 @@ CURSORS: Final = "/actcd/cursors/"
 """The positions of followers. These keys are never delivered, because storing one could cause the next change."""
 
 AUTHOR: Final = "actcd-extension"
+"""Metadata of an extension's own calls, which its guards do not check: its number. Calls for a caller lack it."""
+VERDICT: Final = "actcd-verdict-"
+"""With an extension's number, metadata of a write of `request.client`: the result of that extension's guards."""
 LED_TERM: Final = "actcd-led-term"
-"""Metadata of an extension's calls: its number, and the term that it is bound to. Listeners for clients ignore both."""
+"""Metadata of an extension's calls: the term that it is bound to. Listeners for clients ignore all three."""
 
 NO_LOGIN: Final = Status(Code.UNAUTHENTICATED, UserEmpty.text)
 """etcd's text, on which its clients log in."""

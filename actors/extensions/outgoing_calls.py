@@ -13,6 +13,7 @@ from actcd.actors.messages.extension import Outcome, TrackedMessage
 from actcd.actors.messages.watch import BATCHED
 from actcd.net import supervision
 from actcd.net.rpc import CRASHED, Code, Routes, Status
+from actcd.services.extension_routes import AUTHOR
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -46,7 +47,10 @@ class OutgoingCalls:
             then(unknown(message.method))
             return
         call = self._calls[token] = InProcessCall(message.method, message.payload, unary, then, message.caller)
-        call.metadata = {**call.metadata, **self._metadata}
+        metadata = {**call.metadata, **self._metadata}
+        if message.caller is not None:
+            metadata.pop(AUTHOR, None)
+        call.metadata = metadata
 
         def crash() -> None:
             if not call.done:

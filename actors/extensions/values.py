@@ -46,7 +46,7 @@ class Request:
 
     @cached_property
     def client(self) -> Client:
-        """A client of this member with the caller's permissions. It is closed after the response."""
+        """A client with the caller's permissions, whose writes all guards check. It is closed after the response."""
         return self._connect()
 
     def json(self) -> Any:

@@ -9,6 +9,7 @@ from collections import Counter
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.actors.extensions.verdicts import verdict_in
 from actcd.actors.messages.extension import Caller, WriteRequest
 from actcd.core.apply.auth import check_delete, check_put, check_txn
 from actcd.core.apply.guarded import touches
@@ -25,7 +26,7 @@ from actcd.services.interceptors.request_keys import key_of_write
 from actcd.services.rpc.kv import no_lease
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     import structlog
 
@@ -43,8 +44,8 @@ FAILURES: Final = frozenset((Code.UNAVAILABLE, Code.INTERNAL))
 class _Write(NamedTuple):
     call: Call
     request: WriteRequest
-    author: Sequence[str]
-    """The number of the extension that makes it. An extension that waits for its own write cannot check it."""
+    metadata: Mapping[str, Sequence[str]]
+    """That of a call which an extension has made; empty for clients, who must not claim an author or a verdict."""
     then: Callable[[], None]
 
 
@@ -78,11 +79,12 @@ class WriteGuards:
         self, call: Call, tag: bytes, body: bytes, identity: AuthInfo, is_inside: bool, then: Callable[[], None]
     ) -> None:
         """Call *then* if the write may be proposed, or else reject *call*. *is_inside*: an extension has made it."""
-        if is_inside and tag == tags.ENTRY_PUT and touches(tag, body, (CURSORS.encode(),)):
+        metadata = call.metadata if is_inside else {}
+        if AUTHOR in metadata and tag == tags.ENTRY_PUT and touches(tag, body, (CURSORS.encode(),)):
             then()  # a guard of all keys must not keep extensions from storing their cursors
             return
         request = WriteRequest(0, tag, body, Caller(call.peer, identity))
-        write = _Write(call, request, call.metadata.get(AUTHOR, ()) if is_inside else (), then)
+        write = _Write(call, request, metadata, then)
 
         def ask_if_permitted(_view: object) -> None:
             if (denial := _denial(self._node.auth, request)) is None:
@@ -101,7 +103,7 @@ class WriteGuards:
 
     def _begin(self, write: _Write) -> None:
         tag, body = write.request.tag, write.request.body
-        others = (each for each in self._guards if str(each.number) not in write.author)
+        others = (each for each in self._guards if str(each.number) not in write.metadata.get(AUTHOR, ()))
         self._ask(write, [each for each in others if touches(tag, body, each.prefixes)])
 
     def _ask(self, write: _Write, guards: Sequence[Guard]) -> None:
@@ -109,14 +111,13 @@ class WriteGuards:
             write.then()
             return
         guard = guards[0]
+        if (known := verdict_in(write.metadata, guard.number)) is not None:
+            self._follow(write, guards, known)
+            return
 
         def decide(verdict: Status) -> None:
             self._withdraw(requester)
-            refusal = self._refusal(guard, verdict, write)
-            if refusal is not None:
-                write.call.fail(refusal)
-            else:
-                self._ask(write, guards[1:])
+            self._follow(write, guards, verdict)
 
         def give_up() -> None:
             decide(Status(Code.UNAVAILABLE, f"no answer within {guard.timeout_s:g} s"))
@@ -125,6 +126,14 @@ class WriteGuards:
         requester = self._backend.ask_guard(guard.number, write.request, decide)
         self._asked[requester] = _Asked(write, guard, cancel_timer, supervision.owner())
         write.call.when_cancelled(partial(self._withdraw, requester))
+
+    def _follow(self, write: _Write, guards: Sequence[Guard], verdict: Status) -> None:
+        """Reject the write by the *verdict* of the first of *guards*, or ask the others."""
+        refusal = self._refusal(guards[0], verdict, write)
+        if refusal is not None:
+            write.call.fail(refusal)
+        else:
+            self._ask(write, guards[1:])
 
     def _withdraw(self, requester: Requester) -> None:
         if (asked := self._asked.pop(requester, None)) is not None:

@@ -2,7 +2,7 @@
 
 import json
 from base64 import b64encode
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import dataclass
 from http.client import HTTPConnection
@@ -12,7 +12,8 @@ import pytest
 
 from actcd.actors.extensions.dispatcher import CHECKS_SLICE_S
 from actcd.client import Client, Delete, InvalidRequest, PermissionDenied, Put, Txn
-from actcd.extension import Refused, guard
+from actcd.extension import ANONYMOUS, Caller, CallResult, Refused, guard, page
+from actcd.proto.rpc_pb2 import PutRequest, PutResponse
 from actcd.testing import ExtensionError, Node
 from tests.e2e.extensions.helpers import WAIT_S, Puppet, ask, entry, logged
 from tests.e2e.harness import wait_for
@@ -118,6 +119,86 @@ def test_a_guard_sees_its_part_of_a_range(node):
 def test_an_extension_is_not_checked_by_its_own_guard(node):
     strict = Strict.at(node)
     assert strict.run(lambda: strict.client.put("g/own", "bad"))
+
+
+class Front(Puppet):
+    @guard("")
+    def check(self, write):
+        assert self.node.is_write_pending()
+        assert write.value != b"mistake"
+        if write.value == b"bad" or write.covers("kept"):
+            raise Refused(f"nöt from {write.peer[:9]}")
+
+    @page("/write", method="POST")
+    def write(self, request):
+        self.action(request.client)
+
+    def handle(self, message):
+        if isinstance(message, CallResult):
+            self.result.set_result(message.status)
+        super().handle(message)
+
+
+def through_the_page(node, action):
+    Front.at(node).action = action
+    return ask(node, "/write", "POST")
+
+
+@pytest.fixture(scope="module")
+def front():
+    with Node(extensions=[entry(Front, guard={"timeout": "60s"})]) as node:
+        node.client.put("earlier", "check")
+        yield node
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda client: client.put("a", "bad"),
+        lambda client: client.put("/actcd/cursors/a", "bad"),
+        lambda client: client.delete(prefix="k"),
+        lambda client: client.update("a", lambda _old: "bad"),
+        lambda client: client.txn(then=[Put("b", "good")], otherwise=[Put("a", "bad")]),
+        lambda client: client.call("Put", PutRequest(key=b"a", value=b"bad")),
+    ],
+)
+def test_the_client_of_a_request_is_checked_by_the_extensions_own_guard(front, write):
+    revision = front.revision
+    status, body = through_the_page(front, write)
+    assert (status, json.loads(body)["message"].endswith("nöt from 127.0.0.1")) == (400, True), body
+    assert front.revision == revision
+
+
+def test_the_client_of_a_request_stores_what_the_guard_accepts(front):
+    def write(client):
+        with client.lock("lock"):
+            client.put("a", "good")
+
+    assert (through_the_page(front, write)[0], front.client.get("a").text) == (204, "good")
+
+
+def test_a_call_for_a_caller_is_checked_by_the_extensions_own_guard(front):
+    actor, request = Front.at(front), PutRequest(key=b"a", value=b"bad")
+    actor.result = Future()
+    actor.run(lambda: actor.node.call("/etcdserverpb.KV/Put", request, PutResponse, caller=Caller("far", ANONYMOUS)))
+    assert actor.result.result(WAIT_S).message == "Front refuses a: nöt from far"
+
+
+def test_a_client_cannot_bring_its_own_verdict(front):
+    with Client(front.endpoint, headers={"actcd-verdict-0": "0:"}) as outsider, pytest.raises(InvalidRequest):
+        outsider.put("a", "bad")
+
+
+@pytest.mark.parametrize(
+    ("policy", "statuses"),
+    [({}, [400, 400]), ({"on-failure": "allow"}, [400, 204]), ({"report-only": True}, [204, 204])],
+)
+def test_the_entrys_policy_applies_to_the_client_of_a_request(policy, statuses):
+    with Node(extensions=[entry(Front, guard=policy)], name="policy") as node:
+        writes = (lambda client: client.put("a", "bad"), lambda client: client.put("a", "mistake"))
+        assert [through_the_page(node, write)[0] for write in writes] == statuses
+        with pytest.raises(ExtensionError, match="AssertionError"):
+            node.check_extensions()
 
 
 def test_a_blocked_guard_follows_its_policy_and_delays_no_other_key(node):
