@@ -61,13 +61,13 @@ class ExtensionActor(NodeActor[Any]):
     observes_calls: ClassVar[bool] = False
     """Whether it receives ObservedCalls."""
     pages: ClassVar[Sequence[str]] = ()
-    """Paths whose HTTP requests `handle` receives, even without a login. A final slash includes everything below."""
+    """Paths whose HTTP requests `handle` receives. A final slash includes everything below."""
     methods: ClassVar[Sequence[str]] = ()
-    """Unary gRPC methods whose calls `handle` receives, even without a login, such as ``/shop.Orders/Cancel``."""
+    """Unary gRPC methods whose calls `handle` receives, such as ``/shop.Orders/Cancel``."""
     streams: ClassVar[Sequence[str]] = ()
-    """Streaming gRPC methods whose messages `handle` receives, even without a login."""
+    """Streaming gRPC methods whose messages `handle` receives."""
     public_routes: ClassVar[Sequence[str]] = ()
-    """The paths in these three lists that are open on purpose. The log warns of the others."""
+    """The paths that need no login. All other routes need one while authentication is on."""
 
     node: _TypedNode
     """The interface to its member, a NodeApi."""

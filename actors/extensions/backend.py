@@ -127,9 +127,9 @@ class SupervisorBackend(ExtensionBackend):
         if self._waiting.pop(requester.token, None) is not None:
             self._supervisor.tell(RequestWithdrawn(number, requester))
 
-    def report(self, *, is_learner: bool, has_auth: bool) -> None:
+    def report(self, *, is_learner: bool) -> None:
         """Offer this listener for the calls of extensions, with the member's state if that has changed."""
-        if (state := SetListener(self._listener, is_learner, has_auth)) != self._reported:
+        if (state := SetListener(self._listener, is_learner)) != self._reported:
             self._reported = state
             self._supervisor.tell(state)
 

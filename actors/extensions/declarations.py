@@ -28,6 +28,8 @@ MARKS: Final = "_actcd_declarations"
 HOOKS: Final = ("setup", "handle", "teardown", "on_start", "on_receive", "on_stop")
 RPC: Final = "rpc"
 STREAM: Final = "stream"
+ANY_VERB: Final = "*"
+"""The verb of a page in the list `pages`."""
 HTTP_METHODS: Final = ("GET", "POST", "PUT", "PATCH", "DELETE")
 
 _decorated: Final[WeakValueDictionary[tuple[str, str], Callable[..., Any]]] = WeakValueDictionary()
@@ -41,28 +43,36 @@ class DeclarationError(Exception):
 class Route(NamedTuple):
     path: str
     verb: str
-    """One of HTTP_METHODS, RPC or STREAM."""
+    """One of HTTP_METHODS, ANY_VERB, RPC or STREAM."""
     is_public: bool
     request: type[Message] | None = None
     handler: str = ""
+    """The decorated method; empty for a route in one of the class's lists, whose requests are messages."""
 
 
 class Declared(NamedTuple):
     """The routes and guards of one configured extension."""
 
-    pages: tuple[str, ...] = ()
-    methods: tuple[str, ...] = ()
-    streams: tuple[str, ...] = ()
     routes: Mapping[tuple[str, str], Route] = {}
-    """Those with a decorated method, by path and verb."""
+    """By path and verb."""
     guards: tuple[tuple[bytes, str], ...] = ()
     """Each prefix, with the name of its method."""
-    undecided: tuple[str, ...] = ()
-    """Paths in the class's lists that are not declared public, but are open."""
     mistakes: tuple[tuple[str, str], ...] = ()
     """Each method whose path probably matches no request, with the remedy."""
     hosts: tuple[str, ...] = ()
     """Host names under which browsers open the pages. Only the console's options have them."""
+
+    @property
+    def pages(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(path for path, verb in self.routes if verb not in {RPC, STREAM}))
+
+    @property
+    def methods(self) -> tuple[str, ...]:
+        return tuple(path for path, verb in self.routes if verb == RPC)
+
+    @property
+    def streams(self) -> tuple[str, ...]:
+        return tuple(path for path, verb in self.routes if verb == STREAM)
 
     @property
     def paths(self) -> tuple[str, ...]:
@@ -129,8 +139,9 @@ def _mark(declaration: object) -> Callable[[F], F]:
 
 def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
     """Return what *make* declares with these *options*. Raises DeclarationError."""
-    pages, methods, streams = (_paths(make, name) for name in ("pages", "methods", "streams"))
-    listed = (*pages, *methods, *streams)
+    lists = {"pages": ANY_VERB, "methods": RPC, "streams": STREAM}
+    routes = {(path, verb): Route(path, verb, False) for name, verb in lists.items() for path in _paths(make, name)}
+    listed = {path for path, _ in routes}
     # A method that overrides a decorated one keeps its declarations, unless it has its own.
     marked = {
         name: vars(method)[MARKS]
@@ -143,7 +154,6 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
         raise DeclarationError(
             f"another decorator hides the guard or route {name}; use functools.wraps in that decorator"
         )
-    routes: dict[tuple[str, str], Route] = {}
     guards: list[tuple[bytes, str]] = []
     for name in (*HOOKS, *marked):
         try:
@@ -159,15 +169,11 @@ def read_declarations(make: type[ExtensionActor], options: object) -> Declared:
             raise DeclarationError(f"{mark.path} is declared twice")
         else:
             routes[mark.path, mark.verb] = mark._replace(handler=name)
-            {RPC: methods, STREAM: streams}.get(mark.verb, pages).append(mark.path)
     if guards and make.leader_only:
         raise DeclarationError("a guard cannot be leader_only, because each member checks the writes that it receives")
-    undecided = tuple(path for path in listed if path not in _paths(make, "public_routes"))
-    mistakes = tuple(_mistakes(routes.values()))
-    hosts = getattr(options, "console_hosts", ())
-    return Declared(
-        tuple(dict.fromkeys(pages)), tuple(methods), tuple(streams), routes, tuple(guards), undecided, mistakes, hosts
-    )
+    public = _paths(make, "public_routes")
+    routes |= {key: route._replace(is_public=True) for key, route in routes.items() if route.path in public}
+    return Declared(routes, tuple(guards), tuple(_mistakes(routes.values())), getattr(options, "console_hosts", ()))
 
 
 def _hidden(make: type) -> list[str]:

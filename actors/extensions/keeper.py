@@ -33,7 +33,7 @@ from actcd.services.extension_routes import AUTHOR, LED_TERM
 from actcd.services.interceptors.slow_requests import EXTENSION_NAME
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Mapping
 
     import structlog
 
@@ -97,9 +97,7 @@ class InstanceKeeper:
                 for instance in self.connected_instances():
                     instance.tell_role(message)
             case SetListener():
-                had_auth, self._member = self._member is not None and self._member.has_auth, message
-                if not had_auth:
-                    self._warn_of_open_routes(self.configured())
+                self._member = message
                 self._reconcile()
             case Configure():
                 for announcement in message.announcements:
@@ -170,11 +168,12 @@ class InstanceKeeper:
                 assert_never(message)
 
     def _configure(self, kinds: Mapping[int, ExtensionSpec]) -> None:
-        changed = {}
+        changed = set()
         for number, kind in kinds.items():
             extension = self.extensions.pop(number, None)
             if extension is None or extension.kind.declared is not kind.declared:  # each loaded entry has its own
-                extension = changed[number] = extension or Extension(number, kind)
+                changed.add(number)
+                extension = extension or Extension(number, kind)
                 extension.kind = kind
             self.extensions[number] = extension
         for number, extension in self.extensions.items():
@@ -182,17 +181,7 @@ class InstanceKeeper:
             if extension.is_removed or number in changed:
                 self._stop(extension)
                 extension.cycle.reconfigure()
-        self._warn_of_open_routes(list(changed.values()))
         self._reconcile()
-
-    def _warn_of_open_routes(self, extensions: Sequence[Extension]) -> None:
-        for extension in extensions:
-            if extension.kind.open_routes and self._member is not None and self._member.has_auth:
-                self._logger.warning(
-                    "an extension serves clients without a login; require-login in its entry closes its routes",
-                    extension=extension.name,
-                    routes=extension.kind.open_routes,
-                )
 
     def _reconcile(self) -> None:
         """End the instances whose terms are over, and start the extensions that should run."""

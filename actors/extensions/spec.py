@@ -8,8 +8,6 @@ from typing import TYPE_CHECKING
 from actcd.actors.extensions.declarations import Declared
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from actcd.actors.extensions.constructors import Constructor
     from actcd.actors.extensions.info import ExtensionInfo
 
@@ -26,5 +24,3 @@ class ExtensionSpec:
     declared: Declared = field(default_factory=Declared)
     leader_only: bool = False
     runs_on_learners: bool = False
-    open_routes: Sequence[str] = ()
-    """Routes that serve anonymous clients, although neither their author nor the operator has said so."""

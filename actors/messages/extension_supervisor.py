@@ -48,7 +48,6 @@ class SetListener(NamedTuple):
 
     listener: Address[FromExtensions]
     is_learner: bool = False
-    has_auth: bool = False
 
 
 class AskPeerStatus(NamedTuple):

@@ -119,5 +119,4 @@ class ExtensionActors:
             declared=extension.declared,
             leader_only=bool(make.leader_only),
             runs_on_learners=bool(make.runs_on_learners),
-            open_routes=() if extension.entry.requires_login else extension.declared.undecided,
         )

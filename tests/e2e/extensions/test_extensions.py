@@ -55,6 +55,7 @@ class Under(ExtensionActor):
     pages = ("/under/",)
     methods = ("/under.Test/Do",)
     streams = ("/under.Test/Chat",)
+    public_routes = (*pages, *methods, *streams)
 
     def setup(self):
         self.asked = {}

@@ -5,12 +5,13 @@ import subprocess
 from functools import wraps
 
 import pytest
+from google.protobuf.wrappers_pb2 import StringValue
 
 from actcd import Client
 from actcd.actors.extensions.declarations import read_declarations
 from actcd.client.errors import EtcdError
-from actcd.extension import ExtensionActor, Response, page
-from actcd.testing import Node
+from actcd.extension import ExtensionActor, Response, page, stream
+from actcd.testing import ExtensionError, Node
 from tests.e2e.extensions.helpers import ask, entry, logged
 from tests.e2e.harness import ACTCD, Server, actcd, running, wait_for
 
@@ -46,16 +47,31 @@ class Mistaken(ExtensionActor):
     @page("/data")
     @hiding
     def data(self, _request):
-        return "tea", 3
+        return ["tea", 404]
+
+    @stream("/mistaken.Mistaken/Echo")
+    def echo(self, _opened, _message):
+        return b"never sent"
 
 
 def test_each_mistake_is_logged_once():
     with Node(extensions=[entry(Mistaken)]) as node:
-        assert [ask(node, path)[0] for path in ("/pair", "/pair", "/right", "/data")] == [200, 200, 404, 200]
+        assert [ask(node, path)[0] for path in ("/right", "/data")] == [404, 200]
         handlers = re.findall(r"handler=(\w+)", "\n".join(logged(node, "extension-mistake")))
-    assert sorted(handlers) == ["item", "pair"]
+    assert handlers == ["item"]
     advice = [text for name, text in read_declarations(Mistaken, None).mistakes if name == "item"]
     assert advice == ["a page's path has no placeholders; use '/items/', and read request.path"] * 4
+
+
+def test_a_result_that_is_not_understood_fails_its_request():
+    with Node(extensions=[entry(Mistaken)]) as node:
+        assert ask(node, "/pair")[0] == 500
+        with pytest.raises(ExtensionError, match=r"return Response\(body, status\)"):
+            node.check_extensions()
+        with pytest.raises(EtcdError, match="echo raised TypeError"):
+            list(node.client.stream("/mistaken.Mistaken/Echo", StringValue(), response=StringValue))
+        with pytest.raises(ExtensionError, match="send_to_client"):
+            node.check_extensions()
 
 
 @pytest.mark.parametrize(("prefix", "keyword"), [("/services/*", "required"), ("/services/", "require")])

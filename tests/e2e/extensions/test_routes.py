@@ -8,7 +8,7 @@ from google.protobuf.wrappers_pb2 import BytesValue, StringValue
 from prometheus_client import Counter, Gauge, Histogram
 
 from actcd.client import Client, EtcdError, PermissionDenied, Unauthenticated
-from actcd.extension import ObservedCalls, PageRequest
+from actcd.extension import ObservedCalls, PageRequest, page
 from actcd.testing import ExtensionError, Node
 from tests.e2e.extensions.helpers import WAIT_S, Puppet, ask, entry, logged
 from tests.e2e.extensions.shop import Shop
@@ -18,7 +18,10 @@ pytestmark = pytest.mark.e2e
 
 
 class Old(Puppet):
-    pages = ("/old",)
+    pages = ("/old", "/old/open")
+    methods = ("/old.Old/Call",)
+    streams = ("/old.Old/Stream",)
+    public_routes = ("/old/open", "/closed")
     observes_calls = True
 
     def setup(self):
@@ -34,11 +37,20 @@ class Old(Puppet):
 
 class Closed(Old):
     pages = ("/closed",)
+    methods = streams = ()
+
+
+class Decorated(Puppet):
+    public_routes = ("/decorated",)
+
+    @page("/decorated")
+    def decorated(self, _request):
+        return "decorated"
 
 
 @pytest.fixture(scope="module")
 def node():
-    extensions = [entry(Shop), entry(Old), entry(Closed, require_login=True)]
+    extensions = [entry(Shop), entry(Old), entry(Decorated), entry(Closed, require_login=True)]
     with Node(extensions=extensions, auth=True, data={"secret": "s", "own/a": "a"}) as node:
         admin = node.client.admin
         admin.add_user("us%41ér", "password")
@@ -100,11 +112,18 @@ def test_an_undecodable_or_refused_message_fails_only_its_call(node):
     assert Shop.at(node) is shop
 
 
-def test_listed_routes_are_open_with_a_warning_until_the_operator_closes_them(node):
-    assert ask(node, "/old") == ask(node, "/closed", token=node.token) == (200, "an attribute of its own")
-    assert ask(node, "/closed")[0] == 401
-    (warning,) = logged(node, "extension-open-routes")
-    assert "extension=Old routes=['/old']" in warning
+def test_listed_routes_need_a_login(node):
+    assert (ask(node, "/old")[0], ask(node, "/old", token=node.token)) == (401, (200, "an attribute of its own"))
+    with Client(node.endpoint) as anonymous:
+        with pytest.raises(Unauthenticated):
+            anonymous.call("/old.Old/Call", StringValue(), response=StringValue)
+        with pytest.raises(Unauthenticated):
+            list(anonymous.stream("/old.Old/Stream", StringValue(), response=StringValue))
+
+
+def test_public_routes_are_open_unless_the_operator_closes_them(node):
+    assert [ask(node, path)[0] for path in ("/old/open", "/decorated", "/closed")] == [200, 200, 401]
+    assert ask(node, "/closed", token=node.token)[0] == 200
 
 
 def test_the_client_has_watches_and_locks(node):
