@@ -46,7 +46,7 @@ BUILT_IN_PATHS: Final = frozenset(
 )
 
 CURSORS: Final = "/actcd/cursors/"
-"""The positions of followers. These keys are never delivered, because storing one could cause the next change."""
+"""The positions of followers, and the periods of jobs. Never delivered: storing one could cause the next change."""
 
 AUTHOR: Final = "actcd-extension"
 """Metadata of an extension's own calls, which its guards do not check: its number. Calls for a caller lack it."""

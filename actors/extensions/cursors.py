@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Final, NamedTuple
+from urllib.parse import quote
 
 DIGITS: Final = 20
 """The width of each field. actcd 0.2.0 accepts only digits, and takes the first 20 for the revision."""
@@ -31,3 +32,8 @@ class Origin(NamedTuple):
             return None
         cursor = Cursor(*(int(value[start : start + DIGITS] or 0) for start in range(0, 3 * DIGITS, DIGITS)))
         return cursor if cursor.cluster_id in {0, self.cluster_id} and cursor.revision < mod_revision else None
+
+
+def member_suffix(member_name: str, *, is_shared: bool) -> str:
+    """Return the part of a cursor's key that names its member; empty if all leaders share the cursor."""
+    return "" if is_shared else f"@{quote(member_name, safe='')}"

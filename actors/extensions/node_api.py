@@ -6,7 +6,9 @@ extension's thread, because an exception in an actor of the member would end the
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import partial
+from math import inf
 from threading import Event
 from typing import TYPE_CHECKING, Any, Generic, cast
 
@@ -20,11 +22,12 @@ from actcd.actors.extensions.checks import (
     checked_status,
     ticket_of,
 )
-from actcd.actors.extensions.jobs import Job, Timers, attempt
+from actcd.actors.extensions.jobs import Job, Timers, attempt, name_of
 from actcd.actors.extensions.links import Links
 from actcd.actors.extensions.log import ExtensionLogger
 from actcd.actors.extensions.options import copy_of
 from actcd.actors.extensions.own_metrics import OwnMetrics
+from actcd.actors.extensions.periods import Period
 from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
     Actors,
@@ -135,6 +138,7 @@ class NodeApi(Generic[O_co]):
         self._instance = instance
         self._supervisor = supervisor
         self.followers: list[Follower] = []
+        self._job_counts: Counter[str] = Counter()
         self._last_token = 0
         self._calls = 0
         self._streams: set[int] = set()
@@ -429,18 +433,34 @@ class NodeApi(Generic[O_co]):
     def every(self, interval_s: float, job: Callable[[], object]) -> None:
         """Call *job* on the extension's thread, with a pause of *interval_s* seconds before each call.
 
+        A pause of more than a minute goes on across restarts, and with `leader_only` at the next leader. Its beginning
+        is kept in the store, under the names of the extension and of *job*.
+
         An OSError, an error of the client or a missing reply of an actor is logged, and the calls go on.
         """
-        if not (isinstance(interval_s, int | float) and interval_s > 0):
+        if not (isinstance(interval_s, int | float) and 0 < interval_s < inf):
             raise ValueError(f"an interval must be a positive number of seconds, not {interval_s!r}")
         check_blocking(job)
+        period = Period(self._info, self.links, self._unused_name(job), interval_s)
 
         def run() -> None:
-            if not self.stopping.is_set():
+            if self.stopping.is_set():
+                return
+            try:
                 attempt(self, job, interval_s)
-                self.later(interval_s, Job(run))
+            finally:  # also after a crash, which the next instance would otherwise repeat at once
+                if not self.stopping.is_set():  # an interrupted run stays due
+                    attempt(self, period.begin, interval_s)
+            self.later(interval_s, Job(run))
 
-        self.later(interval_s, Job(run))
+        attempt(self, period.resume, interval_s)
+        self.later(period.first_wait_s, Job(run))
+
+    def _unused_name(self, job: Callable[[], object]) -> str:
+        """Return the name of *job*, with a number if an earlier job has the same one."""
+        name = name_of(job)
+        self._job_counts[name] += 1
+        return name if self._job_counts[name] == 1 else f"{name}-{self._job_counts[name]}"
 
     # -- called by the dispatcher ------------------------------------------------------------------------------------
 

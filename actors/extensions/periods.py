@@ -1,0 +1,59 @@
+"""The period of a job of `NodeApi.every`, which outlasts restarts and changes of the leader.
+
+Its beginning is an ordinary key beside the cursors of followers, so etcd can apply it, and no follower receives it.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Final
+from urllib.parse import quote
+
+from actcd.actors.extensions.cursors import member_suffix
+from actcd.services.extension_routes import CURSORS
+
+if TYPE_CHECKING:
+    from actcd.actors.extensions.info import ExtensionInfo
+    from actcd.actors.extensions.links import Links
+
+UNSTORED_S_MAX: Final = 60.0
+"""Periods up to this length are not stored: each run would cost a revision, and a restart delays them little."""
+
+
+class Period:
+    """Its methods block, and raise the errors of the client."""
+
+    def __init__(self, info: ExtensionInfo, links: Links, job: str, interval_s: float) -> None:
+        self._clock = info.clock
+        self._links = links
+        self._interval_s = interval_s
+        member = member_suffix(info.member_name, is_shared=links.is_bound_to_term)
+        self._key = f"{CURSORS}{info.name}{member}#{quote(job, safe='')}"
+        self.first_wait_s = interval_s
+        """The pause before the first run of this instance."""
+
+    def resume(self) -> None:
+        """Continue the stored period, or else begin one."""
+        if self._interval_s <= UNSTORED_S_MAX:
+            return
+        # A member's own job must start without a majority, too. A new leader needs the last write of the former one.
+        stored = self._links.client.get(self._key, local=not self._links.is_bound_to_term)
+        left_s = None if stored is None else time_left_s(stored.value, self._clock.wall_s(), self._interval_s)
+        if left_s is None:
+            self.begin()
+        else:
+            self.first_wait_s = left_s
+
+    def begin(self) -> None:
+        """Store that a period begins now."""
+        if self._interval_s > UNSTORED_S_MAX:
+            self._links.client.put(self._key, datetime.fromtimestamp(self._clock.wall_s(), UTC).isoformat())
+
+
+def time_left_s(stored: bytes, now_s: float, interval_s: float) -> float | None:
+    """Return the rest of the period that began at the date *stored*; None if that is no date, or in the future."""
+    try:
+        age_s = now_s - datetime.fromisoformat(stored.decode()).timestamp()
+    except (ValueError, OverflowError):
+        return None
+    return None if age_s < 0 else max(interval_s - age_s, 0.0)
