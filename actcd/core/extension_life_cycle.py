@@ -5,6 +5,8 @@ from __future__ import annotations
 from enum import Enum
 from typing import Final
 
+from actcd.core.extension_faults import Cause, Failures, Fault
+
 BACK_OFF_FIRST_S: Final = 0.5
 BACK_OFF_MAX_S: Final = 60.0
 WELL_AFTER_S: Final = 60.0
@@ -39,6 +41,7 @@ class LifeCycle:
         self.restarts = 0
         self.last_error = ""
         """Type of the exception that caused the latest crash. The log contains the details."""
+        self.failures = Failures()
         self._led_term = 0
         """The term that the latest instance is bound to; 0 unless the extension runs only on the leader."""
         self._began_s = 0.0
@@ -53,6 +56,7 @@ class LifeCycle:
     def reconfigure(self) -> None:
         """Forget earlier failures, because the entry has changed. The caller stops the current instance."""
         self._back_off_s, self._follows_crash, self._has_quit = BACK_OFF_FIRST_S, False, False
+        self.failures.clear()
         if self.state not in _WITH_INSTANCE:
             self.state = State.WAITING
 
@@ -60,6 +64,7 @@ class LifeCycle:
         """Record that the member's role does not let the extension run. A back-off ends first."""
         if self.state is not State.BACKING_OFF:
             self.state, self._follows_crash = State.STANDBY, False
+            self.failures.clear()
 
     def may_begin(self, led_term: int) -> bool:
         """Whether an instance that is bound to *led_term* may begin; 0 is no term."""
@@ -111,10 +116,11 @@ class LifeCycle:
         if self.state is State.BACKING_OFF and self.restarts == restarts:
             self.state = State.WAITING
 
-    def is_failing(self, now_s: float) -> bool:
-        """Whether the extension should run but does not, or has only just started again after a crash."""
-        if self.state not in _WITH_INSTANCE:
-            return self.state is State.BACKING_OFF or (self.state is State.STOPPED and self._has_quit)
-        age_s = now_s - self._began_s
-        is_stuck = self.state is State.STARTING and age_s >= START_SLOW_S
-        return is_stuck or self._has_crashed or (self._follows_crash and age_s < WELL_AFTER_S)
+    def fault(self, now_s: float) -> Fault | None:
+        """Return why the extension is failing. Only its instance knows whether a call hangs."""
+        is_recent = self._follows_crash and now_s - self._began_s < WELL_AFTER_S
+        if self.state is State.BACKING_OFF or (self.state in _WITH_INSTANCE and (self._has_crashed or is_recent)):
+            return Fault(Cause.CRASHED, error=self.last_error)
+        if self.state is State.STOPPED and self._has_quit:
+            return Fault(Cause.STOPPED)
+        return self.failures.lasting(now_s)

@@ -30,6 +30,7 @@ from actcd.archive.timelines.retention import Policy
 from actcd.archive.writing.messages import Answer, Call, Close, Ended, Failed, Log, Open, Start
 from actcd.archive.writing.options import BASE_EVERY_S, EVERY_S, Options, Status
 from actcd.archive.writing.source import CALLS
+from actcd.core.extension_faults import HANGS_AFTER_S
 from actcd.core.metrics import Sample
 from actcd.extension import CallResult, ExtensionActor, StreamEnded, StreamMessage
 from actcd.files.owners import make_folder
@@ -48,6 +49,7 @@ AGAIN_S: Final = 60.0
 """Pause after an archive was refused, for example because it is that of another cluster."""
 BATCHED_EVERY_S_MIN: Final = 0.2
 """Shorter intervals leave no time for the delay of a batched watch."""
+WORK: Final = "archive"
 _KEPT: Final = Policy()
 
 
@@ -212,7 +214,12 @@ class ArchiveActor(ExtensionActor):
         policy = given.policy if given.prune else None
         options = Options(name, given.every_s, given.base_every_s, given.work_dir, given.encrypt_to, policy)
         self._line.send(Start(given.to, options._replace(has_restored_log=self.node.is_restored)))
-        threading.Thread(target=_listen, args=(self._line, self.actor_ref.tell), daemon=True).start()
+        threading.Thread(target=_listen, args=(self._line, self._pass_on), daemon=True).start()
+
+    def _pass_on(self, message: FromProcess) -> None:
+        """Run on the listening thread. While the process reports, waiting for it in `_flush` is no hang."""
+        self.node.allow_time(HANGS_AFTER_S)
+        self.actor_ref.tell(message)
 
     def _end(self) -> None:
         self._flush()
@@ -260,11 +267,16 @@ class ArchiveActor(ExtensionActor):
                     self.node.close(token)
             case Status():
                 self.node.publish([Sample(name, value, (self._options.to,)) for name, value in message.metrics()])
+                if message.error or message.failing_count:
+                    self.node.health.note_failure(WORK, message.error or "a job of the archive has failed")
+                else:
+                    self.node.health.note_success(WORK)
             case Log():
                 fields = dict(message.fields)
                 getattr(self.node.logger, message.level)(fields.pop("event"), **fields)
             case Failed():
                 self.node.logger.error("the archive cannot be written", error=message.reason, wait_s=AGAIN_S)
+                self.node.health.note_failure(WORK, message.reason)
                 self._end()
                 self._failure_count += 1  # no lag is reported, because the last known lag would hide the failure
                 failures = {"failing_jobs": 1, "failures_total": self._failure_count}

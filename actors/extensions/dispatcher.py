@@ -43,9 +43,12 @@ if TYPE_CHECKING:
     from actcd.actors.messages.extension_supervisor import SupervisorMessage
     from actcd.actors.runtime.actor import NodeActor
     from actcd.actors.runtime.address import Address
+    from actcd.core.extension_faults import Fault
 
 CHECKS_SLICE_S: Final = 0.005
 """Time for which an extension's guards check writes before it reads its mailbox again."""
+TIMELY_CHECKS: Final = "its guards"
+"""The work of checking writes within the entry's timeout."""
 
 
 class ExtensionDispatcher(Dispatcher):
@@ -94,6 +97,10 @@ class ExtensionDispatcher(Dispatcher):
         """The number of messages in the mailbox."""
         return self.inbox.qsize()
 
+    def hang(self) -> Fault | None:
+        """Return the current call if it has taken too long. Thread-safe."""
+        return self.node.health.hang(self.inbox.reader)
+
     @override
     def fatal(self, _actor: str, error: BaseException) -> None:
         """Report the first exception, unless it only shows that this instance was cut off."""
@@ -118,7 +125,9 @@ class ExtensionDispatcher(Dispatcher):
 
     def deliver_next(self) -> bool:
         """Wait for the next message and deliver it. Return False if this instance has ended."""
-        return self._guarded(self._deliver_next) or self._end(has_started=True)
+        is_living = self._guarded(self._deliver_next)
+        self.node.health.end_call()
+        return is_living or self._end(has_started=True)
 
     def _run(self) -> None:
         living = self.begin()
@@ -138,6 +147,7 @@ class ExtensionDispatcher(Dispatcher):
         self.inbox.set_actor(self._actor)
         self._handlers = Handlers(self._actor, self.node, self._kind.declared)
         self._actor.on_start()
+        self.node.health.end_call()
         self._supervisor.tell(ExtensionStarted(self._instance))
         return True
 
@@ -171,6 +181,7 @@ class ExtensionDispatcher(Dispatcher):
         actor = self._actor
         assert actor is not None
         envelope = self.inbox.get()
+        self.node.health.begin_call()
         message = envelope.message
         if type(message) is Stop:
             return False
@@ -218,7 +229,9 @@ class ExtensionDispatcher(Dispatcher):
     def _check(self, request: WriteRequest) -> Iterator[None]:
         """Call one guard in each step, until the request is decided or withdrawn."""
         is_pending, verdict = partial(self.inbox.is_pending, request.ticket), OK
-        for position, check in enumerate(self._handlers.checks(request) if is_pending() else ()):
+        if not is_pending():
+            return
+        for position, check in enumerate(self._handlers.checks(request)):
             if position:
                 yield
             self.node.is_write_pending = is_pending
@@ -226,3 +239,6 @@ class ExtensionDispatcher(Dispatcher):
                 break
         if is_pending():
             self._supervisor.tell(SendResponse(self._instance, request.ticket, verdict))
+            self.node.health.note_success(TIMELY_CHECKS)
+        else:
+            self.node.health.note_failure(TIMELY_CHECKS, "the verdict has come too late", is_request=True)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from actcd.actors.extensions.audit_queue import AuditQueue
 from actcd.actors.extensions.incoming_requests import IncomingRequests
 from actcd.actors.messages.extension import TrackedMessage
+from actcd.core.extension_faults import Cause, Fault
 from actcd.core.extension_life_cycle import LifeCycle, State
 
 if TYPE_CHECKING:
@@ -63,6 +64,14 @@ class Extension:
     """Whether its entry has left the configuration."""
     held: dict[Requester, WriteReceived] = field(default_factory=dict)
     """Guarded writes that wait for its next instance, until their listeners withdraw them."""
+    fault: Fault | None = None
+    """Why it was failing at the last review."""
+
+    @property
+    def shown_state(self) -> str:
+        """The state in metrics and in /debug/vars. One that runs without doing its work is not shown as running."""
+        state, cause = self.cycle.state, self.fault and self.fault.cause
+        return cause.value if state is State.RUNNING and cause in (Cause.HANGING, Cause.ERRORING) else state.value
 
     @property
     def name(self) -> str:

@@ -20,15 +20,16 @@ from actcd.actors.messages.extension_supervisor import (
     RestartExtension,
     SetListener,
     StartExtensions,
-    StillStarting,
     StillStopping,
     StopExtensions,
     StopNext,
     StopTimeout,
+    WorkFailed,
+    WorkSucceeded,
 )
 from actcd.actors.messages.serve import FromExtensions
 from actcd.actors.runtime.address import Delivery
-from actcd.core.extension_life_cycle import START_SLOW_S, State
+from actcd.core.extension_life_cycle import State
 from actcd.services.extension_routes import AUTHOR, LED_TERM
 from actcd.services.interceptors.slow_requests import EXTENSION_NAME
 
@@ -109,7 +110,14 @@ class InstanceKeeper:
             case RestartExtension():
                 self.extensions[message.number].cycle.end_back_off(message.restarts)
                 self._reconcile()
-            case StillStarting() | ExtensionCrashed() | ExtensionQuits() | StillStopping() | ExtensionEnded():
+            case (
+                WorkFailed()
+                | WorkSucceeded()
+                | ExtensionCrashed()
+                | ExtensionQuits()
+                | StillStopping()
+                | ExtensionEnded()
+            ):
                 if message.instance in self._instances:
                     self._take_for_instance(message, *self._instances[message.instance])
             case StopExtensions():
@@ -138,14 +146,18 @@ class InstanceKeeper:
 
     def _take_for_instance(
         self,
-        message: StillStarting | ExtensionCrashed | ExtensionQuits | StillStopping | ExtensionEnded,
+        message: WorkFailed | WorkSucceeded | ExtensionCrashed | ExtensionQuits | StillStopping | ExtensionEnded,
         extension: Extension,
         instance: Instance,
     ) -> None:
         match message:
-            case StillStarting():
-                if extension.cycle.state is State.STARTING:
-                    self._logger.warning("an extension has not started yet", extension=extension.name)
+            case WorkFailed():
+                if extension.cycle.state is not State.STOPPING:  # a stop interrupts work
+                    extension.cycle.failures.note_failure(
+                        message.fault, self._clock.monotonic_s(), is_request=message.is_request
+                    )
+            case WorkSucceeded():
+                extension.cycle.failures.note_success(message.work)
             case ExtensionCrashed():
                 self._logger.error(
                     "an extension crashed",
@@ -215,7 +227,6 @@ class InstanceKeeper:
         if self._role is not None:
             instance.tell_role(self._role)
         self.tell_listener(InstanceBegan(number, instance.dispatcher, metadata))
-        self._remind(START_SLOW_S, StillStarting(number))
         return instance
 
     def _stop(self, extension: Extension) -> None:

@@ -6,7 +6,6 @@ extension's thread, because an exception in an actor of the member would end the
 
 from __future__ import annotations
 
-from collections import Counter
 from functools import partial
 from math import inf
 from threading import Event
@@ -22,7 +21,8 @@ from actcd.actors.extensions.checks import (
     checked_status,
     ticket_of,
 )
-from actcd.actors.extensions.jobs import Job, Timers, attempt, name_of
+from actcd.actors.extensions.health import Health
+from actcd.actors.extensions.jobs import Job, Timers, attempt, name_of, report_failure
 from actcd.actors.extensions.links import Links
 from actcd.actors.extensions.log import ExtensionLogger
 from actcd.actors.extensions.options import copy_of
@@ -132,13 +132,13 @@ class NodeApi(Generic[O_co]):
         self.links = Links(instance, supervisor, metadata or {})
         self.own_metrics = OwnMetrics(info, instance, supervisor)
         self.timers = Timers(info)
+        self.health = Health(info.clock, instance, supervisor)
         self._logger = ExtensionLogger(info.logger)
         self._info = info
         self._options = copy_of(info.options)  # a restart must not inherit the changes of a crashed instance
         self._instance = instance
         self._supervisor = supervisor
         self.followers: list[Follower] = []
-        self._job_counts: Counter[str] = Counter()
         self._last_token = 0
         self._calls = 0
         self._streams: set[int] = set()
@@ -441,13 +441,15 @@ class NodeApi(Generic[O_co]):
         if not (isinstance(interval_s, int | float) and 0 < interval_s < inf):
             raise ValueError(f"an interval must be a positive number of seconds, not {interval_s!r}")
         check_blocking(job)
-        period = Period(self._info, self.links, self._unused_name(job), interval_s)
+        name = self.health.unused_name(name_of(job))
+        period = Period(self._info, self.links, name, interval_s)
 
         def run() -> None:
             if self.stopping.is_set():
                 return
             try:
-                attempt(self, job, interval_s)
+                if attempt(self, partial(report_failure, self, name, job), interval_s) is None:
+                    self.health.note_success(name)
             finally:  # also after a crash, which the next instance would otherwise repeat at once
                 if not self.stopping.is_set():  # an interrupted run stays due
                     attempt(self, period.begin, interval_s)
@@ -456,11 +458,14 @@ class NodeApi(Generic[O_co]):
         attempt(self, period.resume, interval_s)
         self.later(period.first_wait_s, Job(run))
 
-    def _unused_name(self, job: Callable[[], object]) -> str:
-        """Return the name of *job*, with a number if an earlier job has the same one."""
-        name = name_of(job)
-        self._job_counts[name] += 1
-        return name if self._job_counts[name] == 1 else f"{name}-{self._job_counts[name]}"
+    def allow_time(self, duration_s: float) -> None:
+        """Let the current method go on for *duration_s* seconds from now before it counts as hanging. For any thread.
+
+        Without this, a method has a minute, and `setup` ten seconds.
+        """
+        if not (isinstance(duration_s, int | float) and duration_s >= 0):
+            raise ValueError(f"a duration must be a number of seconds, not {duration_s!r}")
+        self.health.allow(duration_s)
 
     # -- called by the dispatcher ------------------------------------------------------------------------------------
 

@@ -6,6 +6,7 @@ from collections import deque
 from itertools import count
 from typing import TYPE_CHECKING, Final, assert_never
 
+from actcd.actors.extensions.faults import REVIEW_EVERY_S, review
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.extension import Actors, Metrics, PeerStatus, TrackedMessage
 from actcd.actors.messages.extension_supervisor import (
@@ -15,16 +16,20 @@ from actcd.actors.messages.extension_supervisor import (
     PublishMetrics,
     RegistryRead,
     ReportActors,
+    ReviewFaults,
     ScrapeTimeout,
     SlowRequestEnded,
 )
 from actcd.actors.messages.metrics import Collect, Gather
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.peer_transport.status_page import STATUS_PATH
+from actcd.actors.runtime.address import Delivery
 from actcd.core.metrics import Sample
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+
+    import structlog
 
     from actcd.actors.extensions.instances import Extension
     from actcd.actors.extensions.keeper import InstanceKeeper
@@ -32,7 +37,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.extension_supervisor import ReportMessage
     from actcd.actors.messages.metrics import MetricsMessage
     from actcd.actors.runtime.actor_report import ActorReport
-    from actcd.actors.runtime.address import Address
+    from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.clock import Clock
     from actcd.services.interceptors.slow_requests import SlowRequest
 
@@ -46,13 +51,15 @@ class Reports:
 
     def __init__(
         self,
-        supervisor: Address[Reply],
+        supervisor: Address[Reply | ReviewFaults],
         keeper: InstanceKeeper,
         scrapes: Scrapes,
         metrics: Address[MetricsMessage],
         peers: Address[PeerRequest],
         report: Callable[[], Sequence[ActorReport]],
         clock: Clock,
+        later: Callable[[float, AnyDelivery], None],
+        logger: structlog.stdlib.BoundLogger,
     ) -> None:
         self._supervisor = supervisor
         self._keeper = keeper
@@ -61,6 +68,8 @@ class Reports:
         self._peers = peers
         self._report = report
         self._clock = clock
+        self._later = later
+        self._logger = logger
         self._tokens = count(1)
         self._gathering: dict[int, GatherMetrics | AskPeerStatus] = {}
         """Pending requests of extensions, by the token of the request to the other actor."""
@@ -94,11 +103,13 @@ class Reports:
             case Describe():
                 message.requester.respond(self._statuses())
             case Collect():
-                now_s = self._clock.monotonic_s()
-                samples = [sample for each in self._keeper.configured() for sample in _samples(each, now_s)]
+                samples = [sample for each in self._reviewed() for sample in _samples(each)]
                 self._scrapes.begin(message, samples, self._keeper.connected_instances())
             case RegistryRead() | ScrapeTimeout():
                 self._scrapes.take(message)
+            case ReviewFaults():
+                self._reviewed()
+                self._later(REVIEW_EVERY_S, Delivery(self._supervisor, message))
             case _:
                 assert_never(message)
 
@@ -107,7 +118,13 @@ class Reports:
             found[1].dispatcher.tell(TrackedMessage(answer))
 
     def _statuses(self) -> list[dict[str, object]]:
-        return [_status(extension) for extension in self._keeper.configured()]
+        return [_status(extension) for extension in self._reviewed()]
+
+    def _reviewed(self) -> list[Extension]:
+        """Return the extensions with their current faults, so that no report differs from the log."""
+        extensions = self._keeper.configured()
+        review(extensions, self._clock.monotonic_s(), self._logger)
+        return extensions
 
 
 def _status(extension: Extension) -> dict[str, object]:
@@ -115,7 +132,8 @@ def _status(extension: Extension) -> dict[str, object]:
     return {
         "name": extension.name,
         "actor": extension.kind.actor,
-        "state": extension.cycle.state.value,
+        "state": extension.shown_state,
+        "failing": extension.fault is not None,
         "restarts": extension.cycle.restarts,
         "last_error": extension.cycle.last_error,
         "mailbox_depth": 0 if extension.instance is None else extension.instance.dispatcher.depth,
@@ -123,11 +141,11 @@ def _status(extension: Extension) -> dict[str, object]:
     }
 
 
-def _samples(extension: Extension, now_s: float) -> list[Sample]:
+def _samples(extension: Extension) -> list[Sample]:
     name, instance, cycle = extension.name, extension.instance, extension.cycle
     return [
-        Sample("actcd_extension_state", 1, (name, cycle.state.value)),
-        Sample("actcd_extension_failing", int(cycle.is_failing(now_s)), (name,)),
+        Sample("actcd_extension_state", 1, (name, extension.shown_state)),
+        Sample("actcd_extension_failing", int(extension.fault is not None), (name,)),
         Sample("actcd_extension_restarts_total", cycle.restarts, (name,)),
         Sample("actcd_extension_mailbox_depth", 0 if instance is None else instance.dispatcher.depth, (name,)),
         Sample("actcd_extension_calls_lost_total", extension.audit.lost_in_all, (name,)),

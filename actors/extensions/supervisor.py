@@ -3,7 +3,7 @@
 A listener without a port serves the requests of extensions. Faults of an extension do not spread beyond this actor:
 after a crash, it is logged and restarted with a back-off, and the number of pending requests to it is limited.
 
-Its parts are keeper.py (starts and stops), routing.py (requests) and reports.py (metrics).
+Its parts are keeper.py (starts and stops), routing.py (requests), faults.py (health) and reports.py (metrics).
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from actcd.actors.messages.extension_supervisor import (
     FromInstance,
     InstanceMessage,
     ReportMessage,
+    ReviewFaults,
     SupervisorMessage,
 )
 from actcd.actors.messages.raft import ObserveRole
@@ -77,12 +78,13 @@ class ExtensionSupervisor(NodeActor[SupervisorMessage | Configure | _Flush]):
         self._keeper = InstanceKeeper(self.actor_ref, clock, later, launch, logger)
         self._routing = Routing(self._keeper)
         self._reports = Reports(
-            self.actor_ref, self._keeper, Scrapes(self.actor_ref, later), metrics, peers, report, clock
+            self.actor_ref, self._keeper, Scrapes(self.actor_ref, later), metrics, peers, report, clock, later, logger
         )
         self._is_flush_sent = False
 
     def setup(self) -> None:
-        """Subscribe to the leader."""
+        """Subscribe to the leader, and begin the reviews."""
+        self._reports.take(ReviewFaults())
         self._raft.tell(ObserveRole(self.actor_ref))
 
     @override

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.extension import WriteRequest
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.auth.rules import AuthInfo, AuthRules
+    from actcd.core.extension_faults import Fault
     from actcd.core.metrics import Sample
     from actcd.net.rpc import HttpRequest, Status
     from actcd.services.interceptors.audit import AuditEvent
@@ -131,10 +132,21 @@ class StillStopping(NamedTuple):
     instance: int
 
 
-class StillStarting(NamedTuple):
-    """The time in which this instance should have finished its setup is over."""
+class WorkFailed(NamedTuple):
+    """An attempt of an extension at its work has failed. *is_request*: only a client causes the next attempt."""
 
     instance: int
+    fault: Fault
+    is_request: bool
+
+
+class WorkSucceeded(NamedTuple):
+    instance: int
+    work: str
+
+
+class ReviewFaults(NamedTuple):
+    """From a timer: check which extensions are failing."""
 
 
 class StopNext(NamedTuple):
@@ -286,13 +298,15 @@ ReportMessage = (
     | Collect
     | RegistryRead
     | ScrapeTimeout
+    | ReviewFaults
 )
 InstanceMessage = (
     SoftState
     | SetListener
     | StartExtensions
     | RestartExtension
-    | StillStarting
+    | WorkFailed
+    | WorkSucceeded
     | ExtensionCrashed
     | ExtensionQuits
     | StillStopping

@@ -87,7 +87,7 @@ FAMILIES: dict[str, Family] = {
         "counter", "Calls that were not reported to an extension because it was too slow.", ("extension",)
     ),
     "actcd_extension_failing": Family(
-        "gauge", "1 if an extension should run and does not, and for a minute after a restart.", ("extension",)
+        "gauge", "1 if an extension does not do its work: it has crashed, hangs, or keeps failing.", ("extension",)
     ),
     "actcd_extension_guarded_writes_total": Family(
         "counter", "Requests that a guard has accepted, refused, reported, or failed to check.", ("extension", "result")

@@ -8,9 +8,10 @@ import pytest
 import structlog
 
 from actcd.actors.extensions.following import Follower
+from actcd.actors.extensions.health import Health
 from actcd.actors.messages.extension import WatchUpdate
 from actcd.proto.rpc_pb2 import WatchResponse
-from tests.support.fakes import FakeClock
+from tests.support.fakes import FakeClock, FakeMailbox
 
 REVISIONS = (2, 3, 7)
 
@@ -21,6 +22,7 @@ class Node:
     def __init__(self):
         self.links = SimpleNamespace(client=SimpleNamespace(revision=lambda: 1))
         self.stopping, self.logger = Event(), structlog.get_logger()
+        self.health = Health(FakeClock(), 1, FakeMailbox())
         self.followers, self.due = [], []
 
     def later(self, _delay_s, job):

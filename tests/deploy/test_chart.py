@@ -199,7 +199,7 @@ def test_the_manual_deploys_a_module_a_schema_and_a_secret(release, tmp_path):
         assert not refusal("/services/a", "{}")
         wait_for(lambda: receiver.accepted, PATIENCE_S, "a signed request arrives")
         metrics = partial(release.kubelet.pods["actcd-0"].machine.page, 2381, "/metrics")
-        wait_for(lambda: "\nactcd_webhook_failing{" in metrics()[1], PATIENCE_S, "the webhook's alert has its metric")
+        assert 'actcd_extension_failing{extension="WebhookActor"} 0' in metrics()[1]
         release.upgrade({"files": {"service.json": '{"required": ["port"]}'}})
         wait_for(lambda: "required" in refusal("/services/a", "{}"), PATIENCE_S, "the new schema applies")
         assert release.pod_ids() == pods
@@ -254,7 +254,7 @@ def test_install_lose_a_volume_resize_and_upgrade_under_writes(release):
     named = set(re.findall(r"(\w+)\{namespace=", yaml.safe_dump(alert_rules(release.namespace))))
     assert len(named) > 10
     absent = named - set(re.findall(r"^\w+", exposed, re.MULTILINE))
-    assert absent == {"etcd_debugging_server_alarms", "actcd_webhook_failing"}, "there is no alarm and no webhook"
+    assert absent == {"etcd_debugging_server_alarms"}, "there is no alarm"
 
     last = writer.acknowledged[-1]
     wait_for(lambda: release.execute("actcd", "archive", "get", "/archive", last).stdout, PATIENCE_S, "it is archived")

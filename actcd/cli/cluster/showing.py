@@ -68,9 +68,9 @@ def _summary(found: Status) -> Iterator[str]:
 
 def _failing_extensions(found: Status) -> Iterator[str]:
     for seat in found.seats:
-        for name, state, restarts in seat.answer.failing_extensions if isinstance(seat.answer, Report) else ():
-            fault = "has crashed recently" if state == "running" else "does not run"
-            yield f"The extension {name} of {seat.seat.name} {fault} (state: {state}, restarts: {restarts})."
+        for each in seat.answer.failing_extensions if isinstance(seat.answer, Report) else ():
+            details = f"state: {each.state}, restarts: {each.restarts}"
+            yield f"The extension {each.name} of {seat.seat.name} {each.fault} ({details})."
 
 
 def _expiring(found: Status, own_certificates: Sequence[Expiry]) -> Iterator[str]:

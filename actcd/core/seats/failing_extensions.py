@@ -1,9 +1,11 @@
-"""The extensions of a member that should run and do not, from its metrics."""
+"""The extensions of a member that do not do their work, from its metrics."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.core.extension_faults import Cause
+from actcd.core.extension_life_cycle import State
 from actcd.core.metrics import Distribution
 
 if TYPE_CHECKING:
@@ -11,12 +13,23 @@ if TYPE_CHECKING:
 
     from actcd.core.metrics import Sample
 
+_FAULTS: Final = {
+    State.RUNNING.value: "has crashed recently",
+    Cause.HANGING.value: "hangs",
+    Cause.ERRORING.value: "keeps failing at its work",
+}
+
 
 class FailingExtension(NamedTuple):
     name: str
     state: str
     """As in /debug/vars. It is `running` for a while after each restart."""
     restarts: int
+
+    @property
+    def fault(self) -> str:
+        """What is wrong, as the rest of a sentence about the extension."""
+        return _FAULTS.get(self.state, "does not run")
 
 
 def failing_extensions(samples: Sequence[Sample]) -> tuple[FailingExtension, ...]:

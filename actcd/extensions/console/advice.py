@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+    from actcd.core.seats.failing_extensions import FailingExtension
     from actcd.extensions.console.history import ArchiveState
 
 SYNC_SLOW_S: Final = 0.1
@@ -58,6 +59,7 @@ def notices(
     *,
     disk_full: bool,
     archives: Iterable[ArchiveState] = (),
+    failing: Iterable[FailingExtension] = (),
     follows_list: bool = False,
 ) -> Iterator[Notice]:
     """Yield the current problems, the most severe first.
@@ -82,6 +84,11 @@ def notices(
             yield Notice(
                 f"{each['name']} does not respond", f"Check whether it runs, and read its log. {each['error']}"
             )
+    for extension in failing:
+        yield Notice(
+            f"The extension {extension.name} {extension.fault}",
+            "The event extension-failing in this member's log tells why.",
+        )
     for archive in archives:
         if archive.lag_s > ARCHIVE_LAG_S:
             yield Notice(

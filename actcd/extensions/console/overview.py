@@ -6,6 +6,7 @@ from collections import defaultdict
 from itertools import count
 from typing import TYPE_CHECKING, Final, cast
 
+from actcd.core.seats.failing_extensions import FailingExtension, failing_extensions
 from actcd.extensions.console.access import Denied
 from actcd.extensions.console.advice import notices
 from actcd.extensions.console.calls import as_json
@@ -47,6 +48,7 @@ class Overview:
         self._history = MetricsHistory()
         self._metrics = Snapshot(())
         self._slow: Sequence[SlowRequest] = ()
+        self._failing: Sequence[FailingExtension] = ()
         self._others: dict[str, MemberState] = {}
         self._times: defaultdict[tuple[str, ...], LastMinute] = defaultdict(LastMinute)
         """Durations of disk syncs by member id (none for this member), and of round trips by member id in
@@ -78,6 +80,7 @@ class Overview:
         clock = self._node.clock
         self._metrics = Snapshot(metrics.samples)
         self._slow = metrics.slow_requests
+        self._failing = failing_extensions(metrics.samples)
         now_s = clock.monotonic_s()
         self._history.add(now_s, clock.wall_s(), self._metrics)
         for family in (SYNCS, ROUND_TRIPS):
@@ -106,6 +109,7 @@ class Overview:
             members,
             disk_full=self._metrics.total("actcd_disk_refuses_growth") > 0,
             archives=archives,
+            failing=self._failing,
             follows_list=bool(self._metrics.of("actcd_cluster_waiting")),
         )
         return {

@@ -85,10 +85,4 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "The extension {{ $labels.extension }} of {{ $labels.instance }} does not run, or keeps crashing. The member's log names the cause."
-  - alert: ActcdWebhookFailing
-    expr: max by (namespace, job, extension) (actcd_webhook_failing{job="actcd"}) > 0
-    for: 10m
-    labels: {severity: warning}
-    annotations:
-      summary: "{{ $labels.extension }} cannot deliver, and later changes wait. The leader's log names the cause."
+      summary: "The extension {{ $labels.extension }} of {{ $labels.instance }} does not do its work. The event extension-failing in the member's log names the cause."

@@ -107,7 +107,7 @@ def test_the_sender_waits_as_long_as_it_is_asked_to_and_stops_when_the_receiver_
     receiver.status, receiver.headers = lambda: 410, {}
     node.advance("200s")
     assert (len(receiver.refused), len(logged(node, "webhook-gone"))) == (2, 1)
-    assert 'actcd_webhook_failing{extension="WebhookActor"} 1' in ask(node, "/metrics")[1]
+    assert 'actcd_extension_failing{extension="WebhookActor"} 1' in ask(node, "/metrics")[1]
     receiver.status = lambda: 200
     node.restart()
     assert len(delivered(receiver, revision)) == 1

@@ -38,7 +38,15 @@ def test_a_cluster_is_complete_only_with_a_working_archive(writer, text):
     assert ("complete" in shown) == ("writes it" in text)
 
 
-@pytest.mark.parametrize(("state", "fault"), [("backing off", "does not run"), ("running", "has crashed recently")])
+@pytest.mark.parametrize(
+    ("state", "fault"),
+    [
+        ("backing off", "does not run"),
+        ("running", "has crashed recently"),
+        ("hanging", "hangs"),
+        ("erroring", "keeps failing at its work"),
+    ],
+)
 def test_a_cluster_is_not_complete_with_a_failing_extension(state, fault):
     shown = shown_with(failing_extensions=(FailingExtension("AuditActor", state, 3),))
     assert f"The extension AuditActor of b {fault} (state: {state}, restarts: 3)." in shown

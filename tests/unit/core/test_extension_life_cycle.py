@@ -38,7 +38,7 @@ def test_a_instance_that_was_stopping_anyway_does_not_hold_up_the_next_one(note)
     cycle.stop()
     note(cycle)
     assert cycle.end(1.0, may_restart=True) is None
-    assert (cycle.may_begin(0), cycle.is_failing(1.0)) == (True, False)
+    assert (cycle.may_begin(0), cycle.fault(1.0)) == (True, None)
 
 
 def test_a_crash_while_the_member_stops_causes_no_restart():

@@ -140,7 +140,7 @@ export default {
       draw();
       fill(extensions, h("h2", {}, "Extensions"), table(["Extension", "State", "Starts", "Last error", "Mailbox"],
         answer.extensions.map((each) => [
-          h("span", { title: each.actor }, each.name), each.state, whole(each.restarts + 1), each.last_error || "–", whole(each.mailbox_depth)])));
+          h("span", { title: each.actor }, each.name), each.failing ? `failing (${each.state})` : each.state, whole(each.restarts + 1), each.last_error || "–", whole(each.mailbox_depth)])));
     });
     addEventListener("resize", draw);
     return () => {
