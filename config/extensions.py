@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 _ACTOR = re.compile(r"[A-Za-z_][\w.]*:[A-Za-z_]\w*")
 
-ENTRY_KEYS = ("actor", "options", "guard", "require-login")
+ENTRY_KEYS = ("actor", "options", "guard", "require-login", "per-member")
 GUARD_TIMEOUT_S_MAX = 60
 
 
@@ -38,6 +38,8 @@ class ExtensionEntry(NamedTuple):
     """The folder of the configuration file. A module that is not installed is looked for there."""
     working_dir: str = ""
     """The folder in which the relative paths of built-in extensions are resolved."""
+    is_per_member: bool = False
+    """Whether other members may lack it or have another one, so that it is not compared."""
 
 
 def read_extensions(value: object) -> tuple[ExtensionEntry, ...]:
@@ -64,7 +66,8 @@ def _entry(each: object) -> ExtensionEntry:
     if not isinstance(actor, str) or not _ACTOR.fullmatch(actor):
         raise BadValue(f"actor must look like package.module:Class, not {actor!r}")
     policy = _policy(_section(each, "guard"))
-    return ExtensionEntry(actor, _section(each, "options"), _switch(each, "require-login"), policy)
+    options, requires_login = _section(each, "options"), _switch(each, "require-login")
+    return ExtensionEntry(actor, options, requires_login, policy, is_per_member=_switch(each, "per-member"))
 
 
 def _policy(given: Mapping[str, object]) -> GuardPolicy:
@@ -105,6 +108,8 @@ def _written(entry: ExtensionEntry) -> dict[str, object]:
     written: dict[str, object] = {"actor": entry.actor, "options": dict(entry.options)}
     if entry.requires_login:
         written["require-login"] = True
+    if entry.is_per_member:
+        written["per-member"] = True
     if entry.guard != GuardPolicy():
         written["guard"] = {
             "timeout": format_duration(entry.guard.timeout_s),

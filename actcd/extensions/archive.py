@@ -15,7 +15,7 @@ import subprocess
 import sys
 import threading
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final, NamedTuple, final
@@ -93,11 +93,11 @@ class ArchiveOptions:
     keep_hourly_days: float = _KEPT.hourly
     keep_daily_days: float = _KEPT.daily
     keep_weekly_days: float = _KEPT.weekly
-    restore_on_start: bool = False
+    restore_on_start: bool = field(default=False, compare=False)
     """Whether a single member without data, or the first of empty seats, restores the last state of the archive."""
-    restore_bump_revision: Annotated[int | None, Input.NUMBER] = None
+    restore_bump_revision: Annotated[int | None, Input.NUMBER] = field(default=None, compare=False)
     """The value of --bump-revision for `restore_on_start`. By default, the revision rises as in any restore."""
-    start_anew: bool = False
+    start_anew: bool = field(default=False, compare=False)
     """Whether a member without data may found an empty cluster although the archive has data, or with
     `restore_on_start`, although there is no archive."""
 

@@ -59,7 +59,8 @@ def _wait(given: Invocation) -> None:
         found = _ask_patiently(config, min(RENEWAL_S, given[_TIMEOUT] or RENEWAL_S))
         if name and name not in {each.seat.name for each in found.seats}:
             raise BadArguments(f"{printable(name)} is not one of {names(each.seat for each in found.seats)}")
-        reason = printable(why_not_stop(name, found) if name else found.waiting and f"it waits for {found.waiting}")
+        incomplete = found.incomplete and f"it waits for {found.incomplete}"
+        reason = printable(why_not_stop(name, found) if name else incomplete)
         if name and not reason and asked_s < began_s + NOTICED_WITHIN_S:
             # A script may have changed the member's files just before this command.
             time.sleep(max(began_s + NOTICED_WITHIN_S - time.monotonic(), 0.0))
@@ -95,8 +96,8 @@ CLUSTER = Command(
         Command(
             "status",
             "Show each member, how many may fail, and what the cluster waits for.\n\nIt also shows the state of the "
-            "archive, failing extensions, and certificates that expire soon. It fails unless it sees a healthy "
-            "majority.",
+            "archive, extensions that fail or differ, and certificates that expire soon. It fails unless it sees a "
+            "healthy majority.",
             _status,
             options=(_WRITE_OUT,),
             shared=SHARED,
@@ -104,7 +105,7 @@ CLUSTER = Command(
         ),
         Command(
             "wait",
-            "Wait until the members are as listed and healthy, or until one can be stopped.",
+            "Wait until the members are as listed, healthy and with the same extensions, or until one can be stopped.",
             _wait,
             options=(_SAFE_TO_STOP, _TIMEOUT),
             shared=SHARED,

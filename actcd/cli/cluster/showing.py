@@ -20,6 +20,9 @@ if TYPE_CHECKING:
     from actcd.core.seats.status import SeatStatus, Status
 
 _COLUMNS = ("MEMBER", "PEER URL", "ROLE", "HEALTHY", "ID", "REVISION", "RELEASE", "FILES")
+_EXTENSIONS_ADVICE = (
+    "A changed module takes effect when its member restarts. An entry that may differ needs `per-member: true`."
+)
 
 
 def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
@@ -44,6 +47,10 @@ def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
             lines.append(f"{report.name} waits for {report.waiting}.")
         if not isinstance(report, Report) and (found.is_unknown or f"{each.seat.name} does not" not in found.waiting):
             lines.append(f"{each.seat.name} does not report: {report.reason}.")
+    if found.extension_difference and found.waiting:  # otherwise the summary has it
+        lines.append(f"The extensions differ: {found.extension_difference}.")
+    if found.extension_difference:
+        lines.append(_EXTENSIONS_ADVICE)
     lines += _failing_extensions(found)
     lines += _expiring(found, own_certificates)
     return "\n".join([table(_COLUMNS, rows, left=(0, 1, 2, 3)), *map(printable, lines)])
@@ -55,8 +62,8 @@ def _summary(found: Status) -> Iterator[str]:
         return
     tolerance = f"{found.tolerance} of {len(found.leader.voters)} voters may fail" if found.leader else ""
     yield f"Failure tolerance: {tolerance if found.tolerance >= 0 else 'none; there is no healthy majority'}."
-    if found.waiting:
-        yield f"The cluster waits for {found.waiting}."
+    if found.incomplete:
+        yield f"The cluster waits for {found.incomplete}."
     elif not any(each.fault for each in found.backups) and not any(_failing_extensions(found)):
         yield "The cluster is complete, and waits for nothing."
     for each in found.backups:
@@ -107,7 +114,7 @@ def status_json(found: Status) -> str:
             "clusterID": found.leader and f"{found.leader.cluster_id:x}",
             "leader": found.leader and found.leader.name,
             "failureTolerance": found.tolerance,
-            "waitingFor": found.waiting,
+            "waitingFor": found.incomplete,
             "noSpace": found.leader and found.leader.is_full,
             "archives": [
                 {"url": it.url, "writer": it.writer, "lagSeconds": it.lag_s, "fault": it.fault} for it in found.backups
@@ -141,6 +148,7 @@ def _fields(each: SeatStatus) -> dict[str, object]:
         "freeBytes": report.free_bytes or None,
         "certificatesExpire": {each.setting: each.until_s for each in report.certificates},
         "failingExtensions": [each._asdict() for each in report.failing_extensions],
+        "extensions": None if report.extensions is None else [each._asdict() for each in report.extensions],
         "note": report.note,
         "waitingFor": report.waiting,
     }

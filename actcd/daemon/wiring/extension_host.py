@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.serve import ServeMessage
     from actcd.actors.runtime.address import Address
     from actcd.actors.serve.options import ActorRefs
+    from actcd.core.seats.extension_digests import ExtensionDigest
     from actcd.daemon.wiring.environment import Wiring
     from actcd.daemon.wiring.extension_loader import Extension
     from actcd.daemon.wiring.extensions import ExtensionActors
@@ -59,6 +60,10 @@ class ExtensionHost:
         with self._lock:
             self._is_closed = True
             return self.actors
+
+    def digests(self) -> tuple[ExtensionDigest, ...]:
+        """Return the extensions that all members should have. For any thread."""
+        return tuple(each.digest for each in self._extensions if not each.entry.is_per_member)
 
     def tell(self, message: ConfigUpdate | Collect) -> None:
         """Follow a new configuration, on the sender's thread; or pass on a request for metrics."""

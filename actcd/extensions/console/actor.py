@@ -12,7 +12,7 @@ access.py controls who can open the console.
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple, final
@@ -77,7 +77,7 @@ class ConsoleOptions:
 
     changes: bool = False
     """Whether the page can change anything."""
-    hosts: tuple[str, ...] = ()
+    hosts: tuple[str, ...] = field(default=(), compare=False)
     """Host names under which browsers can open the console, besides localhost and addresses.  With TLS any name
     works."""
     trusted_ca_file: Annotated[str, Input.READ_PATH] = ""

@@ -25,7 +25,7 @@ groups:
     for: 30m
     labels: {severity: warning}
     annotations:
-      summary: The members are not as listed. `actcd cluster status` shows what the cluster waits for.
+      summary: The members are not as listed, or their extensions differ. `actcd cluster status` shows what the cluster waits for.
   - alert: ActcdLeaderChanges
     expr: max by (namespace, job) (increase(etcd_server_leader_changes_seen_total{job="actcd"}[15m])) > 5
     for: 5m

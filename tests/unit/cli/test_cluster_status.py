@@ -9,9 +9,10 @@ from actcd.cli.cluster.showing import status_text
 from actcd.core.expiry import Expiry
 from actcd.core.metrics import Sample
 from actcd.core.seats.backup import archive_states
+from actcd.core.seats.extension_digests import ExtensionDigest
 from actcd.core.seats.failing_extensions import FailingExtension
 from actcd.core.seats.report import LogPosition, decode_answer, encode_report
-from actcd.core.seats.status import status
+from actcd.core.seats.status import status, why_not_stop
 from tests.unit.core.seats.scene import SILENT, Scene
 
 
@@ -69,3 +70,14 @@ def test_silent_seats_are_a_lost_majority_only_if_a_member_misses_its_leader():
     assert ("b does not report: connection refused" in shown, "recover" in shown) == (True, False)
     scene.change("c", log=LogPosition(3, 0, 2, 9, 9, 9))
     assert "no healthy majority" in status_text(status(scene.survey, None))
+
+
+@pytest.mark.parametrize(("of_c", "is_complete"), [((), False), (None, True)])
+def test_a_missing_extension_delays_the_wait_but_no_restart_and_an_earlier_release_neither(of_c, is_complete):
+    scene = Scene()
+    scene.change("ab", extensions=(ExtensionDigest("Flags", "entry", "module"),))
+    scene.change("c", extensions=of_c)
+    scene.answers |= {name: decode_answer(200, encode_report(scene.answers[name])) for name in "abc"}
+    found = status(scene.survey, None)
+    assert (not found.incomplete, "Flags is missing on c" not in status_text(found)) == (is_complete, is_complete)
+    assert [why_not_stop(name, found) for name in "abc"] == [""] * 3
