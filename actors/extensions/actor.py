@@ -14,7 +14,7 @@ from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
-    from typing import Protocol, TypeVar
+    from typing import Protocol, TypeVar, overload
 
     from actcd.actors.extensions.founding import Founding
     from actcd.actors.extensions.node_api import NodeApi
@@ -31,7 +31,13 @@ if TYPE_CHECKING:
     class _TypedNode:
         """Lets type checkers infer the type of ``self.node.options`` from the class's Options."""
 
+        @overload
         def __get__(self, actor: _HasOptions[O_co], owner: object = None) -> NodeApi[O_co]: ...
+
+        @overload  # for Pyright, an inherited Options does not fit the protocol
+        def __get__(self, actor: object, owner: object = None) -> NodeApi[Any]: ...
+
+        def __get__(self, actor: object, owner: object = None) -> NodeApi[Any]: ...
 
         def __set__(self, actor: object, node: NodeApi) -> None: ...
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
+from actcd.actors.extensions.annotations import parameters_of
 from actcd.actors.extensions.checks import check_blocking
 from actcd.inputs.pasted import meant_prefix, prefix_fault
 
@@ -116,7 +117,7 @@ def guard(prefixes: Prefixes | Callable[[Any], Prefixes]) -> Callable[[F], F]:
 
     The decorated method takes a Write, and raises Refused to refuse the whole request.
     """
-    if callable(prefixes) and inspect.isfunction(prefixes) and "self" in inspect.signature(prefixes).parameters:
+    if inspect.isfunction(prefixes) and any(each.name == "self" for each in parameters_of(prefixes)):
         raise TypeError('a guard needs its prefix: @guard("/config/"), or @guard(lambda options: options.prefix)')
     return _mark(prefixes if callable(prefixes) else lambda _options: prefixes)
 

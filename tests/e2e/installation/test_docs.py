@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import json
 import os
 import re
 import subprocess
@@ -74,7 +75,7 @@ def annotated(source: str) -> str:
 
 @pytest.mark.extended
 @pytest.mark.long
-def test_the_examples_of_extensions_pass_strict_mypy_once_they_are_annotated(tmp_path: Path) -> None:
+def test_the_examples_of_extensions_pass_strict_mypy_and_pyright_once_they_are_annotated(tmp_path: Path) -> None:
     pages = (TUTORIAL, "extensions.md", "reference/extension.md")
     sources = {block.split()[1]: block for page in pages for block in blocks(page, "python")}
     sources["mirror.py"] = (ROOT / "examples" / "extensions" / "mirror.py").read_text()
@@ -82,6 +83,11 @@ def test_the_examples_of_extensions_pass_strict_mypy_once_they_are_annotated(tmp
         (tmp_path / name).write_text(annotated(source))
     (tmp_path / "typed_options.py").write_text(TYPED_OPTIONS)
     check_types(tmp_path)
+    (tmp_path / "pyrightconfig.json").write_text(json.dumps({"extraPaths": [str(ROOT)]}))
+    command = [sys.executable, "-m", "pyright", "--pythonpath", sys.executable]
+    offline = os.environ | {"PYRIGHT_PYTHON_IGNORE_WARNINGS": "1"}  # otherwise it asks for its newest version
+    checked = subprocess.run(command, cwd=tmp_path, env=offline, capture_output=True, text=True, check=False)
+    assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
 @pytest.mark.extended

@@ -1,0 +1,52 @@
+"""Reads the annotations of extensions, also those that name what only type checkers import, and `type` aliases."""
+
+from __future__ import annotations
+
+import dataclasses
+import inspect
+import sys
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Annotated, Any, Final, Literal, get_args, get_origin, get_type_hints
+
+OPTION_TYPES: Final = {"Any": Any, "Literal": Literal, "Mapping": Mapping, "Path": Path, "Sequence": Sequence}
+"""The types of options that need an import, which linters move below `if TYPE_CHECKING`."""
+
+
+def parameters_of(function: Callable[..., object]) -> list[inspect.Parameter]:
+    """Return the parameters of *function*, without evaluating deferred annotations."""
+    if sys.version_info >= (3, 14):
+        from annotationlib import Format
+
+        signature = inspect.signature(function, annotation_format=Format.STRING)
+    else:
+        signature = inspect.signature(function)
+    return list(signature.parameters.values())
+
+
+def field_types(kind: type[Any]) -> dict[str, Any]:
+    """Return the type of each field of the dataclass *kind*, with its `Annotated` parts. Raises NameError."""
+    try:
+        return get_type_hints(kind, include_extras=True)
+    except NameError:
+        names: dict[str, Any] = dict(OPTION_TYPES)
+        for base in reversed(kind.__mro__):
+            names |= vars(sys.modules[base.__module__])
+        fields = SimpleNamespace(__annotations__={each.name: each.type for each in dataclasses.fields(kind)})
+        return get_type_hints(fields, names, dict(vars(kind)), include_extras=True)
+
+
+def unwrapped(kind: Any) -> tuple[Any, tuple[object, ...]]:
+    """Return the type that *kind* stands for, and the metadata of `Annotated`. Its parts may be aliases again."""
+    origin = get_origin(kind) or kind
+    if origin is Annotated:
+        inner, metadata = unwrapped(get_args(kind)[0])
+        return inner, (*metadata, *get_args(kind)[1:])
+    if type(origin).__name__ != "TypeAliasType":  # Python 3.11 lacks the class
+        return kind, ()
+    arguments = dict(zip(origin.__type_params__, get_args(kind), strict=False))
+    value = origin.__value__
+    if variables := getattr(value, "__parameters__", ()):
+        value = value[tuple(arguments.get(each, Any) for each in variables)]
+    return unwrapped(value)
