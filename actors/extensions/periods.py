@@ -5,7 +5,6 @@ Its beginning is an ordinary key beside the cursors of followers, so etcd can ap
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
@@ -45,15 +44,15 @@ class Period:
             self.first_wait_s = left_s
 
     def begin(self) -> None:
-        """Store that a period begins now."""
+        """Store that a period begins now. The decimal point distinguishes the value from a follower's cursor."""
         if self._interval_s > UNSTORED_S_MAX:
-            self._links.client.put(self._key, datetime.fromtimestamp(self._clock.wall_s(), UTC).isoformat())
+            self._links.client.put(self._key, f"{self._clock.wall_s():.6f}")
 
 
 def time_left_s(stored: bytes, now_s: float, interval_s: float) -> float | None:
-    """Return the rest of the period that began at the date *stored*; None if that is no date, or in the future."""
+    """Return the rest of the period that began at the time *stored*; None if that is no time, or in the future."""
     try:
-        age_s = now_s - datetime.fromisoformat(stored.decode()).timestamp()
-    except (ValueError, OverflowError):
+        age_s = now_s - float(stored)
+    except ValueError:
         return None
-    return None if age_s < 0 else max(interval_s - age_s, 0.0)
+    return max(interval_s - age_s, 0.0) if age_s >= 0 else None

@@ -9,7 +9,7 @@ from actcd.actors.extensions.declarations import Declared
 from actcd.actors.extensions.jobs import Job
 from actcd.actors.messages.extension_config import Configure
 from actcd.core.extension_faults import ERRORS_FOR_S, HANGS_AFTER_S, REQUESTS_COUNT_FOR_S, Cause, Failures, Fault
-from tests.actors.test_extension_supervisor import House, failing
+from tests.actors.extension_house import House, failing
 
 FAILING = "an extension is failing"
 

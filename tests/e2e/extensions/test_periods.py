@@ -90,13 +90,13 @@ def test_only_a_long_period_costs_writes(every_s, count):
 @pytest.mark.parametrize(
     ("stored", "left_s"),
     [
-        (b"1970-01-01T00:16:40+00:00", 100),
-        (b"1970-01-01T00:16:10+00:00", 70),
-        (b"1970-01-01T00:00:00+00:00", 0),
-        (b"1970-01-01T00:16:41+00:00", None),
-        (b"soon", None),
+        (b"1000.0", 100),
+        (b"970.0", 70),
+        (b"0.0", 0),
+        (b"1000.1", None),
+        (b"nan", None),
         (b"\xff", None),
     ],
 )
-def test_a_period_begins_anew_unless_a_past_date_is_stored(stored, left_s):
+def test_a_period_begins_anew_unless_a_past_time_is_stored(stored, left_s):
     assert time_left_s(stored, 1000, 100) == left_s
