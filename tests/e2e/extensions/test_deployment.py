@@ -17,6 +17,8 @@ from tests.e2e.seats import PATIENCE_S, Seats
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
 
 GUIDE = (ROOT / "docs/extensions.md").read_text().partition("### Deploy a second version")[2].partition("\n### ")[0]
+# The tests of the examples put their own `counter` on the path of members, where it would hide this one.
+GUIDE = re.sub(r"\bcounter(?=[.:])", "deployed", GUIDE)
 INSTALL, RESTART, ENTRY_LINES, FINISH = (
     block.splitlines() for block in re.findall(r"^    ```\w+\n(.*?)    ```", GUIDE, re.DOTALL | re.MULTILINE)
 )
@@ -62,11 +64,11 @@ class Planner(ExtensionActor):
 
 @pytest.fixture
 def seats(tmp_path):
-    with closing(Seats(tmp_path, {"extensions": [{"actor": "counter:Counter"}]})) as seats:
+    with closing(Seats(tmp_path, {"extensions": [{"actor": "deployed:Counter"}]})) as seats:
         for name in "abc":
             # The writes of the load have to pass a guard of both versions.
             source = f'{FIRST}\n    @guard("written/")\n    def check_the_load(self, write): ...\n'
-            (seats[name].directory / "counter.py").write_text(source)
+            (seats[name].directory / "deployed.py").write_text(source)
         seats.found()
         yield seats
 

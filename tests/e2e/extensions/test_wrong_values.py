@@ -65,6 +65,7 @@ RIGHT = {
     **STORE, "serializable": False, "ttl_s": 600, "keys": False, "start_revision": 0, "progress_notify": False,
     "filters": [0], "caller": CALLER, "batched": False, "last": False, "message": b"", "status": STATUS, "body": b"",
     "content_type": "a/b", "headers": [("a", "b")], "delay_s": 600, "interval_s": 600, "job": int, "prefix": "p/",
+    "duration_s": 600,
     "handler": id, "cursor": None, "response": b"", "request": TxnRequest(), "method": "/etcdserverpb.Watch/Watch",
 }  # fmt: skip
 SPECIAL = {
@@ -84,6 +85,7 @@ SPECIAL = {
 
 class Careless(Puppet):
     pages, methods, streams = ("/page",), ("/a.B/called",), ("/a.B/opened",)
+    public_routes = (*pages, *methods, *streams)
     observes_calls = True
     requests = Queue()
 
