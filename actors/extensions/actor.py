@@ -14,7 +14,7 @@ from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
-    from typing import Protocol, TypeVar
+    from typing import Protocol, TypeVar, overload
 
     from actcd.actors.extensions.founding import Founding
     from actcd.actors.extensions.node_api import NodeApi
@@ -31,7 +31,13 @@ if TYPE_CHECKING:
     class _TypedNode:
         """Lets type checkers infer the type of ``self.node.options`` from the class's Options."""
 
+        @overload
         def __get__(self, actor: _HasOptions[O_co], owner: object = None) -> NodeApi[O_co]: ...
+
+        @overload  # for Pyright, an inherited Options does not fit the protocol
+        def __get__(self, actor: object, owner: object = None) -> NodeApi[Any]: ...
+
+        def __get__(self, actor: object, owner: object = None) -> NodeApi[Any]: ...
 
         def __set__(self, actor: object, node: NodeApi) -> None: ...
 
@@ -61,13 +67,13 @@ class ExtensionActor(NodeActor[Any]):
     observes_calls: ClassVar[bool] = False
     """Whether it receives ObservedCalls."""
     pages: ClassVar[Sequence[str]] = ()
-    """Paths whose HTTP requests `handle` receives, even without a login. A final slash includes everything below."""
+    """Paths whose HTTP requests `handle` receives. A final slash includes everything below."""
     methods: ClassVar[Sequence[str]] = ()
-    """Unary gRPC methods whose calls `handle` receives, even without a login, such as ``/shop.Orders/Cancel``."""
+    """Unary gRPC methods whose calls `handle` receives, such as ``/shop.Orders/Cancel``."""
     streams: ClassVar[Sequence[str]] = ()
-    """Streaming gRPC methods whose messages `handle` receives, even without a login."""
+    """Streaming gRPC methods whose messages `handle` receives."""
     public_routes: ClassVar[Sequence[str]] = ()
-    """The paths in these three lists that are open on purpose. The log warns of the others."""
+    """The paths that need no login. All other routes need one while authentication is on."""
 
     node: _TypedNode
     """The interface to its member, a NodeApi."""

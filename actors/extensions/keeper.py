@@ -20,20 +20,21 @@ from actcd.actors.messages.extension_supervisor import (
     RestartExtension,
     SetListener,
     StartExtensions,
-    StillStarting,
     StillStopping,
     StopExtensions,
     StopNext,
     StopTimeout,
+    WorkFailed,
+    WorkSucceeded,
 )
 from actcd.actors.messages.serve import FromExtensions
 from actcd.actors.runtime.address import Delivery
-from actcd.core.extension_life_cycle import START_SLOW_S, State
+from actcd.core.extension_life_cycle import State
 from actcd.services.extension_routes import AUTHOR, LED_TERM
 from actcd.services.interceptors.slow_requests import EXTENSION_NAME
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Mapping
 
     import structlog
 
@@ -97,9 +98,7 @@ class InstanceKeeper:
                 for instance in self.connected_instances():
                     instance.tell_role(message)
             case SetListener():
-                had_auth, self._member = self._member is not None and self._member.has_auth, message
-                if not had_auth:
-                    self._warn_of_open_routes(self.configured())
+                self._member = message
                 self._reconcile()
             case Configure():
                 for announcement in message.announcements:
@@ -111,7 +110,14 @@ class InstanceKeeper:
             case RestartExtension():
                 self.extensions[message.number].cycle.end_back_off(message.restarts)
                 self._reconcile()
-            case StillStarting() | ExtensionCrashed() | ExtensionQuits() | StillStopping() | ExtensionEnded():
+            case (
+                WorkFailed()
+                | WorkSucceeded()
+                | ExtensionCrashed()
+                | ExtensionQuits()
+                | StillStopping()
+                | ExtensionEnded()
+            ):
                 if message.instance in self._instances:
                     self._take_for_instance(message, *self._instances[message.instance])
             case StopExtensions():
@@ -140,14 +146,18 @@ class InstanceKeeper:
 
     def _take_for_instance(
         self,
-        message: StillStarting | ExtensionCrashed | ExtensionQuits | StillStopping | ExtensionEnded,
+        message: WorkFailed | WorkSucceeded | ExtensionCrashed | ExtensionQuits | StillStopping | ExtensionEnded,
         extension: Extension,
         instance: Instance,
     ) -> None:
         match message:
-            case StillStarting():
-                if extension.cycle.state is State.STARTING:
-                    self._logger.warning("an extension has not started yet", extension=extension.name)
+            case WorkFailed():
+                if extension.cycle.state is not State.STOPPING:  # a stop interrupts work
+                    extension.cycle.failures.note_failure(
+                        message.fault, self._clock.monotonic_s(), is_request=message.is_request
+                    )
+            case WorkSucceeded():
+                extension.cycle.failures.note_success(message.work)
             case ExtensionCrashed():
                 self._logger.error(
                     "an extension crashed",
@@ -170,11 +180,12 @@ class InstanceKeeper:
                 assert_never(message)
 
     def _configure(self, kinds: Mapping[int, ExtensionSpec]) -> None:
-        changed = {}
+        changed = set()
         for number, kind in kinds.items():
             extension = self.extensions.pop(number, None)
             if extension is None or extension.kind.declared is not kind.declared:  # each loaded entry has its own
-                extension = changed[number] = extension or Extension(number, kind)
+                changed.add(number)
+                extension = extension or Extension(number, kind)
                 extension.kind = kind
             self.extensions[number] = extension
         for number, extension in self.extensions.items():
@@ -182,17 +193,7 @@ class InstanceKeeper:
             if extension.is_removed or number in changed:
                 self._stop(extension)
                 extension.cycle.reconfigure()
-        self._warn_of_open_routes(list(changed.values()))
         self._reconcile()
-
-    def _warn_of_open_routes(self, extensions: Sequence[Extension]) -> None:
-        for extension in extensions:
-            if extension.kind.open_routes and self._member is not None and self._member.has_auth:
-                self._logger.warning(
-                    "an extension serves clients without a login; require-login in its entry closes its routes",
-                    extension=extension.name,
-                    routes=extension.kind.open_routes,
-                )
 
     def _reconcile(self) -> None:
         """End the instances whose terms are over, and start the extensions that should run."""
@@ -226,7 +227,6 @@ class InstanceKeeper:
         if self._role is not None:
             instance.tell_role(self._role)
         self.tell_listener(InstanceBegan(number, instance.dispatcher, metadata))
-        self._remind(START_SLOW_S, StillStarting(number))
         return instance
 
     def _stop(self, extension: Extension) -> None:

@@ -7,6 +7,7 @@ extension's thread, because an exception in an actor of the member would end the
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 from threading import Event
 from typing import TYPE_CHECKING, Any, Generic, cast
 
@@ -20,11 +21,13 @@ from actcd.actors.extensions.checks import (
     checked_status,
     ticket_of,
 )
-from actcd.actors.extensions.jobs import Job, Timers, attempt
+from actcd.actors.extensions.health import Health
+from actcd.actors.extensions.jobs import Job, Timers, attempt, name_of, report_failure
 from actcd.actors.extensions.links import Links
 from actcd.actors.extensions.log import ExtensionLogger
 from actcd.actors.extensions.options import copy_of
 from actcd.actors.extensions.own_metrics import OwnMetrics
+from actcd.actors.extensions.periods import Period
 from actcd.actors.messages.common import SoftState
 from actcd.actors.messages.extension import (
     Actors,
@@ -129,6 +132,7 @@ class NodeApi(Generic[O_co]):
         self.links = Links(instance, supervisor, metadata or {})
         self.own_metrics = OwnMetrics(info, instance, supervisor)
         self.timers = Timers(info)
+        self.health = Health(info.clock, instance, supervisor)
         self._logger = ExtensionLogger(info.logger)
         self._info = info
         self._options = copy_of(info.options)  # a restart must not inherit the changes of a crashed instance
@@ -429,18 +433,39 @@ class NodeApi(Generic[O_co]):
     def every(self, interval_s: float, job: Callable[[], object]) -> None:
         """Call *job* on the extension's thread, with a pause of *interval_s* seconds before each call.
 
+        A pause of more than a minute goes on across restarts, and with `leader_only` at the next leader. Its beginning
+        is kept in the store, under the names of the extension and of *job*.
+
         An OSError, an error of the client or a missing reply of an actor is logged, and the calls go on.
         """
-        if not (isinstance(interval_s, int | float) and interval_s > 0):
+        if not (isinstance(interval_s, int | float) and 0 < interval_s < inf):
             raise ValueError(f"an interval must be a positive number of seconds, not {interval_s!r}")
         check_blocking(job)
+        name = self.health.unused_name(name_of(job))
+        period = Period(self._info, self.links, name, interval_s)
 
         def run() -> None:
-            if not self.stopping.is_set():
-                attempt(self, job, interval_s)
-                self.later(interval_s, Job(run))
+            if self.stopping.is_set():
+                return
+            try:
+                if attempt(self, partial(report_failure, self, name, job), interval_s) is None:
+                    self.health.note_success(name)
+            finally:  # also after a crash, which the next instance would otherwise repeat at once
+                if not self.stopping.is_set():  # an interrupted run stays due
+                    attempt(self, period.begin, interval_s)
+            self.later(interval_s, Job(run))
 
-        self.later(interval_s, Job(run))
+        attempt(self, period.resume, interval_s)
+        self.later(period.first_wait_s, Job(run))
+
+    def allow_time(self, duration_s: float) -> None:
+        """Let the current method go on for *duration_s* seconds from now before it counts as hanging. For any thread.
+
+        Without this, a method has a minute, and `setup` ten seconds.
+        """
+        if not (isinstance(duration_s, int | float) and duration_s >= 0):
+            raise ValueError(f"a duration must be a number of seconds, not {duration_s!r}")
+        self.health.allow(duration_s)
 
     # -- called by the dispatcher ------------------------------------------------------------------------------------
 
