@@ -20,7 +20,6 @@ with (
     while not lease.lost:
         try:
             if election.lost:
-                election.resign()
                 election.campaign(name, timeout=0.1)
             with client.lock("/locks/work"):
                 done = client.update("/done", lambda old: int(old or 0) + 1)

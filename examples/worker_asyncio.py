@@ -18,7 +18,6 @@ async def work(name):
         while not lease.lost:
             try:
                 if election.lost:
-                    await election.resign()
                     await election.campaign(name, timeout=0.1)
                 async with client.lock("/locks/work"):
                     done = await client.update("/done", lambda old: int(old or 0) + 1)

@@ -62,6 +62,7 @@ if TYPE_CHECKING:
     from actcd.client.blocking.watch import Watch
     from actcd.client.conditions import Condition, Key
     from actcd.client.operations import Delete, Get, Put, Txn, TxnResult
+    from actcd.client.recipes import Contenders
     from actcd.client.settings import CallInfo
 
 __all__ = [
@@ -90,6 +91,7 @@ __all__ = [
     "Compacted",
     "Condition",
     "Conflict",
+    "Contenders",
     "Delete",
     "DoubleBarrier",
     "Election",
@@ -156,6 +158,7 @@ _LATER: Final = {
     "CallInfo": "settings",
     "Client": "blocking.client",
     "Condition": "conditions",
+    "Contenders": "recipes",
     "Delete": "operations",
     "DoubleBarrier": "blocking.barrier",
     "Election": "blocking.election",

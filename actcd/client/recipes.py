@@ -6,16 +6,30 @@ share a lock, an election, a barrier or a queue.
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.client.items import encode, prefix_end
+from actcd.client.items import Item, encode, item_of, prefix_end
 from actcd.client.log import warn_once
 from actcd.proto import rpc_pb2 as rpc
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from actcd.proto.kv_pb2 import KeyValue
+
+
+class Contenders(NamedTuple):
+    """The keys of a lock, the oldest first.  The value of each names its client."""
+
+    holders: list[Item]
+    waiters: list[Item]
 
 
 class Queueing(NamedTuple):
     """The queue of a lock's holders and waiters: each has a key, and older keys come first."""
 
+    prefix: bytes
+    """Prefix of all keys."""
     own: bytes
     """Prefix of the keys of this kind of holder, such as readers."""
     rivals: bytes
@@ -31,6 +45,19 @@ class Queueing(NamedTuple):
     def key(self, lease_id: int) -> bytes:
         """Return the key of the holder or waiter with this lease."""
         return self.own + b"%x" % lease_id
+
+    def contenders(self, kvs: Iterable[KeyValue]) -> Contenders:
+        """Divide all keys, the oldest first, into those of holders and those of waiters."""
+        found = Contenders([], [])
+        is_read_write, has_writer = self.own != self.prefix, False
+        for older_count, kv in enumerate(kvs):
+            if is_read_write and kv.key.startswith(self.prefix + b"read/"):
+                holds = not has_writer
+            else:
+                holds = older_count < self.places_count
+            has_writer = has_writer or kv.key.startswith(self.prefix + b"write")
+            (found.holders if holds else found.waiters).append(item_of(kv))
+        return found
 
     def enqueue(self, lease_id: int, value: bytes = b"") -> rpc.TxnRequest:
         """Return the transaction that creates the key, or reads it if it exists, and reads the oldest rival."""
@@ -68,19 +95,19 @@ def prefix_of(name: str | bytes) -> bytes:
 def lock_queue(name: str | bytes) -> Queueing:
     """Return the queue of a lock or an election."""
     prefix = prefix_of(name)
-    return Queueing(prefix, prefix)
+    return Queueing(prefix, prefix, prefix)
 
 
 def read_queue(name: str | bytes) -> Queueing:
     """Return the queue of the readers of a read-write lock: they wait for older writers."""
     prefix = prefix_of(name)
-    return Queueing(prefix + b"read/", prefix + b"write")
+    return Queueing(prefix, prefix + b"read/", prefix + b"write")
 
 
 def write_queue(name: str | bytes) -> Queueing:
     """Return the queue of the writers of a read-write lock: they wait for all older keys."""
     prefix = prefix_of(name)
-    return Queueing(prefix + b"write/", prefix)
+    return Queueing(prefix, prefix + b"write/", prefix)
 
 
 def semaphore_queue(name: str | bytes, places_count: int) -> Queueing:
@@ -103,15 +130,20 @@ def is_first(answer: rpc.TxnResponse) -> bool:
     return not oldest or oldest[0].create_revision >= revision_of(answer)
 
 
-def first_created(prefix: bytes) -> rpc.RangeRequest:
-    """Return the read of the oldest key of *prefix*."""
+def all_created(prefix: bytes, limit: int = 0) -> rpc.RangeRequest:
+    """Return the read of the keys of *prefix*, the oldest first."""
     return rpc.RangeRequest(
         key=prefix,
         range_end=prefix_end(prefix),
-        limit=1,
+        limit=limit,
         sort_target=rpc.RangeRequest.CREATE,
         sort_order=rpc.RangeRequest.ASCEND,
     )
+
+
+def first_created(prefix: bytes) -> rpc.RangeRequest:
+    """Return the read of the oldest key of *prefix*."""
+    return all_created(prefix, 1)
 
 
 def created_at(key: bytes, revision: int) -> rpc.Compare:
@@ -146,21 +178,31 @@ def end_round(ready: bytes, ready_revision: int, last: bytes) -> rpc.TxnRequest:
     return request
 
 
-def last_key(prefix: bytes) -> rpc.RangeRequest:
-    """Return the read of the last key of *prefix*."""
+def numbered(prefix: bytes) -> tuple[bytes, bytes]:
+    """Return the interval of the keys in which a digit follows *prefix*."""
+    return prefix + b"0", prefix_end(prefix + b"9")
+
+
+def last_key(key: bytes, end: bytes) -> rpc.RangeRequest:
+    """Return the read of the last key of an interval."""
     return rpc.RangeRequest(
-        key=prefix,
-        range_end=prefix_end(prefix),
+        key=key,
+        range_end=end,
         limit=1,
         sort_target=rpc.RangeRequest.KEY,
         sort_order=rpc.RangeRequest.DESCEND,
     )
 
 
+def sequence_guard(prefix: bytes) -> bytes:
+    """Return the key that each addition to a sequence changes.  Without it, Go's clients would overwrite values."""
+    return b"__" + prefix
+
+
 def next_in_sequence(prefix: bytes, last: rpc.RangeResponse, value: bytes) -> rpc.TxnRequest:
     """Return the transaction that adds a key behind the *last* one; it fails if another client was quicker."""
     number = int(last.kvs[0].key.rpartition(b"/")[2]) + 1 if last.kvs else 0
-    guard = b"__" + prefix
+    guard = sequence_guard(prefix)
     unchanged = rpc.Compare(
         key=guard, target=rpc.Compare.MOD, result=rpc.Compare.LESS, mod_revision=last.header.revision + 1
     )

@@ -105,6 +105,8 @@ class AsyncDoubleBarrier:
 
     async def __aenter__(self) -> Self:
         await self.enter()
+        for entry in list(self._entries):
+            entry.lease._end_when_dropped()  # noqa: SLF001 - not for programs
         return self
 
     async def __aexit__(

@@ -12,6 +12,7 @@ from actcd.client.aio.lease import wait_for_loss
 from actcd.client.aio.response_watch import AsyncResponseWatch
 from actcd.client.aio.retries import Retries
 from actcd.client.aio.tenure import AsyncTenure
+from actcd.client.blocks import entering, watched_exit
 from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import Job, coroutine_function, current, for_caller
 from actcd.client.errors import (
@@ -54,12 +55,13 @@ class AsyncElection(AsyncTenure):
         queue: Queueing,
         ttl: Duration,
         on_lost: Callable[[], object] | None,
-        raise_on_lost: bool = False,
+        raise_on_lost: bool,
     ) -> None:
         super().__init__(connections, queue, ttl, on_lost, raise_on_lost)
         self._jobs: dict[Place, Job[Any]] = {}
         """The functions that run() is running."""
         self._resignations_count = 0
+        self._is_in_block = False
 
     @for_caller
     async def campaign(self, value: Value = b"", timeout: Duration | None = None) -> bool:
@@ -74,7 +76,10 @@ class AsyncElection(AsyncTenure):
                 return True
             place.lease._lose()  # noqa: SLF001 - not for programs
             self._forget(place)
-        return await self._begin(encoded, timeout) is not None
+        place = await self._begin(encoded, timeout)
+        if place is not None:  # without a block, a program may drop the object, and lead until it ends
+            place.end_when_dropped(self._is_in_block)
+        return place is not None
 
     @for_caller
     async def proclaim(self, value: Value) -> None:
@@ -85,8 +90,12 @@ class AsyncElection(AsyncTenure):
 
     @for_caller
     async def resign(self) -> None:
-        """Give up the leadership, and end run().  Does nothing if this client is not a candidate."""
-        await self._resign(may_raise=True)
+        """Give up the leadership, and end run().  Does nothing if this client is not a candidate.
+
+        Raises LeaseLost if the leadership was lost, unless that would replace an exception of the leader's work.
+        """
+        place = self._place()
+        await self._resign(may_raise=place is not None and not place.is_failing)
 
     @coroutine_function
     def run(self, job: JobFunction[T], value: Value = b"") -> Coroutine[Any, Any, T | None]:
@@ -143,12 +152,23 @@ class AsyncElection(AsyncTenure):
                 yield item_of(response.kvs[0])
 
     async def __aenter__(self) -> Self:
+        entering(self).if_skipped(partial(self._drop_places_of, current()))
+        self._is_in_block = True
+        for place in list(self._places):
+            place.end_when_dropped()
         return self
 
+    @watched_exit
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        self._is_in_block = False
         await self._resign(may_raise=error is None)
+
+    def _drop_places_of(self, task: object) -> None:
+        for place in list(self._places):
+            if place.owner is task:
+                self._drop(place)
 
     async def _stays(self, place: Place, value: bytes, timeout_s: Duration | None) -> bool:
         """Whether *place* still leads; it then has *value*."""

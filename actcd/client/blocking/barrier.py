@@ -106,6 +106,8 @@ class DoubleBarrier:
 
     def __enter__(self) -> Self:
         self.enter()
+        for entry in list(self._entries):
+            entry.lease._end_when_dropped()  # noqa: SLF001 - not for programs
         return self
 
     def __exit__(

@@ -13,6 +13,7 @@ from actcd.client.blocking.lease import wait_for_loss
 from actcd.client.blocking.response_watch import ResponseWatch
 from actcd.client.blocking.retries import Retries
 from actcd.client.blocking.tenure import Tenure
+from actcd.client.blocks import entering, watched_exit
 from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import Job, coroutine_function, current, for_caller
 from actcd.client.errors import (
@@ -55,12 +56,13 @@ class Election(Tenure):
         queue: Queueing,
         ttl: Duration,
         on_lost: Callable[[], object] | None,
-        raise_on_lost: bool = False,
+        raise_on_lost: bool,
     ) -> None:
         super().__init__(connections, queue, ttl, on_lost, raise_on_lost)
         self._jobs: dict[Place, Job[Any]] = {}
         """The functions that run() is running."""
         self._resignations_count = 0
+        self._is_in_block = False
 
     @for_caller
     def campaign(self, value: Value = b"", timeout: Duration | None = None) -> bool:
@@ -75,7 +77,10 @@ class Election(Tenure):
                 return True
             place.lease._lose()  # noqa: SLF001 - not for programs
             self._forget(place)
-        return self._begin(encoded, timeout) is not None
+        place = self._begin(encoded, timeout)
+        if place is not None:  # without a block, a program may drop the object, and lead until it ends
+            place.end_when_dropped(self._is_in_block)
+        return place is not None
 
     @for_caller
     def proclaim(self, value: Value) -> None:
@@ -86,8 +91,12 @@ class Election(Tenure):
 
     @for_caller
     def resign(self) -> None:
-        """Give up the leadership, and end run().  Does nothing if this client is not a candidate."""
-        self._resign(may_raise=True)
+        """Give up the leadership, and end run().  Does nothing if this client is not a candidate.
+
+        Raises LeaseLost if the leadership was lost, unless that would replace an exception of the leader's work.
+        """
+        place = self._place()
+        self._resign(may_raise=place is not None and not place.is_failing)
 
     @coroutine_function
     def run(self, job: JobFunction[T], value: Value = b"") -> T | None:
@@ -144,12 +153,23 @@ class Election(Tenure):
                 yield item_of(response.kvs[0])
 
     def __enter__(self) -> Self:
+        entering(self).if_skipped(partial(self._drop_places_of, current()))
+        self._is_in_block = True
+        for place in list(self._places):
+            place.end_when_dropped()
         return self
 
+    @watched_exit
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        self._is_in_block = False
         self._resign(may_raise=error is None)
+
+    def _drop_places_of(self, thread: object) -> None:
+        for place in list(self._places):
+            if place.owner is thread:
+                self._drop(place)
 
     def _stays(self, place: Place, value: bytes, timeout_s: Duration | None) -> bool:
         """Whether *place* still leads; it then has *value*."""

@@ -7,11 +7,12 @@ import math
 import os
 import sys
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Self
 
 from actcd.client.blocking.retries import Retries
+from actcd.client.blocks import entering, watched_exit
 from actcd.client.cursor import Watched
-from actcd.client.drivers.blocking import Lock, Startable, now
+from actcd.client.drivers.blocking import Lock, Startable, current, now
 from actcd.client.durations import seconds_of
 from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound, LeaseOverdue
 from actcd.client.items import name_of
@@ -22,6 +23,7 @@ from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from types import TracebackType
 
     from actcd.client.blocking.connections import Connections
     from actcd.client.blocking.watch import Watch
@@ -38,6 +40,11 @@ class Lease(Startable):
     It belongs to the process that requested it; a forked child sees it as lost.
     """
 
+    # Defaults of the class, because __del__() also runs after an interrupted __init__().
+    _renewal: Renewal | None = None
+    _has_keys = False
+    _ends_when_dropped = False
+
     def __init__(
         self, connections: Connections, ttl: Duration, on_lost: Callable[[], object] | None, existing_id: int = 0
     ) -> None:
@@ -48,9 +55,7 @@ class Lease(Startable):
         self._connections = connections
         self._on_lost = on_lost
         self._existing_id = existing_id
-        self._renewal: Renewal | None = None
         self._process_id = 0
-        self._has_keys = False
         self._starting = Lock()
         self._reminder = AwaitReminder("keep_lease" if existing_id else "")  # a new lease fails at its first use
 
@@ -61,14 +66,30 @@ class Lease(Startable):
         return self.id
 
     def __del__(self) -> None:
-        """Warn of ``put(key, value, lease=client.lease(60))``, after which the key expires with other clients."""
-        if self._has_keys and self._on_lost is None and not sys.is_finalizing() and not self.lost:
+        """End a lease whose block was interrupted.
+
+        Warn of ``put(key, value, lease=client.lease(60))``, after which the key expires with other clients.
+        """
+        if self._ends_when_dropped:
+            self._drop()
+        elif self._has_keys and self._on_lost is None and not sys.is_finalizing() and not self.lost:
             logger().warning(
                 "lease %x is no longer referenced, but is renewed until the client is closed; "
                 "for keys that expire, use put(..., ttl=%g) or grant_lease()",
                 self.id,
                 self.ttl,
             )
+
+    def __enter__(self) -> Self:
+        entering(self).if_skipped(self._drop)
+        self._end_when_dropped()
+        return super().__enter__()
+
+    @watched_exit
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.close()
 
     @property
     def lost(self) -> bool:
@@ -126,6 +147,21 @@ class Lease(Startable):
         if self._renewal is not None and self._process_id == os.getpid():
             self._process_id = 0
             self._connections.renewer.remove(self._renewal)
+
+    def _drop(self) -> None:
+        """Have the lease revoked in the background, unless it has ended.  Finalizers can call this."""
+        if self._renewal is not None:
+            self._process_id = 0
+            self._connections.renewer.drop(self._renewal)
+
+    def _end_when_dropped(self, ends: bool = True) -> None:
+        """Set whether the lease is revoked when nothing refers to this object any more."""
+        self._ends_when_dropped = ends
+
+    @property
+    def _is_given_up(self) -> bool:
+        """Whether the program has ended the lease, the calling thread has closed the client, or this is a fork."""
+        return self._process_id != os.getpid() or (self._renewal is not None and self._renewal.closed_by is current())
 
     def _lose(self) -> None:
         """Count the lease as lost from now on, and report it.  close() still revokes it."""

@@ -144,9 +144,10 @@ async def streams(client, run):
 
 
 async def locks(client, run):
-    lock = client.lock("lock", ttl=TTL_S, raise_on_lost=True)
+    lock = client.lock("lock", ttl=TTL_S)
     await run(block(lock))
     assert await run.repeating(lock.acquire)
+    await run(lock.contenders())
     assert await run(client.lock("lock", ttl=TTL_S).acquire(timeout=0)) is not True
     await asyncio.gather(run(block(client.lock("lock", ttl=TTL_S))), run(lock.release()))
 

@@ -287,12 +287,10 @@ def test_a_forked_child_releases_its_own_turn_and_not_the_inherited_one(member):
     assert subprocess.check_output([sys.executable, "-c", FORK, member.endpoint], text=True) == "False\n1 True\n"
 
 
-def test_leaving_a_lost_lock_raises_if_asked(client):
-    with client.lock("strict", raise_on_lost=True):
-        pass
-    with pytest.raises(LeaseLost, match="strict was lost"), client.lock("strict", raise_on_lost=True) as lock:
+def test_leaving_a_lost_lock_raises_unless_the_block_has_failed(client):
+    with pytest.raises(LeaseLost, match="strict was lost"), client.lock("strict") as lock:
         client.delete(lock.key)
-    with pytest.raises(ZeroDivisionError), client.lock("strict", raise_on_lost=True) as lock:
+    with pytest.raises(ZeroDivisionError), client.lock("strict") as lock:
         client.delete(lock.key) / 0
 
 

@@ -62,7 +62,7 @@ def test_a_lost_lock_is_reported_in_time(member, make_client):
     """The server is paused, so only the client's clock can show that the lease may have expired."""
     lost = threading.Event()
     client = make_client(member.endpoint)
-    with client.lock("lock", ttl=2, on_lost=lost.set) as lock:
+    with client.lock("lock", ttl=2, on_lost=lost.set, raise_on_lost=False) as lock:
         lock.check()
         member.process.send_signal(signal.SIGSTOP)
         try:
@@ -99,7 +99,7 @@ def test_a_semaphore_limits_its_holders(client, other):
 
 
 def test_one_candidate_leads(client, other):
-    with client.election("e") as election, other.election("e") as theirs:
+    with client.election("e") as election, other.election("e", raise_on_lost=False) as theirs:
         assert election.leader() is None
         observed = iter(theirs.observe())
         assert election.campaign("ann")

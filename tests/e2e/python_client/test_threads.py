@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 
-from actcd.client import Client, Closed, Put
+from actcd.client import Client, Closed, LeaseLost, Put
 from tests.e2e.differential import seeds
 from tests.e2e.python_client.waiting import TTL_S, WAIT_S
 
@@ -123,7 +123,11 @@ class Service:
     def _repeat(self, step):
         with suppress(Closed):
             while not self.closed.is_set():
-                step()
+                try:
+                    step()
+                except LeaseLost:
+                    if not self.closing.is_set():
+                        raise
                 self.steps.release()
 
     def _stay(self):
