@@ -41,7 +41,7 @@ def compete(
         while not is_over.is_set():
             flags = [f"--endpoints={','.join(random.sample(endpoints, len(endpoints)))}", f"--ttl={ttl_s}"]
             program = ["sh", "-c", PROGRAM, str(random.choice(WORK_S))]
-            command = [*ACTCD, "lock", "job", *flags, "--", *program]
+            command = [*ACTCD, "lock", "job", *flags, "--stop-on-loss=false", "--", *program]
             subprocess.run(command, stdout=out, stderr=out, env=os.environ | environment, timeout=180, check=False)
 
 

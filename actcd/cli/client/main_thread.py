@@ -8,7 +8,7 @@ from __future__ import annotations
 import signal
 from contextlib import suppress
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
 from actcd.cli.client.errors import CommandError
 from actcd.cli.signals import end_on
@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from actcd.client.blocking.workers import Workers
 
 T = TypeVar("T")
+
+_INTERRUPTS: Final = (signal.SIGINT, signal.SIGTERM)
 
 
 class Interrupted(CommandError):
@@ -50,12 +52,20 @@ class MainThread:
 
     def __init__(self, workers: Workers) -> None:
         self.is_interrupted = False
-        self.on_signal: Callable[[int], object] = end_on
-        """By default, a second signal ends the process immediately."""
         self._workers = workers
         self._wakes: SimpleQueue[None] = SimpleQueue()  # unlike an Event, it is safe in a signal handler
-        for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, self._interrupt)
+        for number in _INTERRUPTS:
+            self.handle(number, end_on)  # a second signal ends the process immediately
+
+    def handle(self, number: int, handler: Callable[[int], object]) -> None:
+        """Call *handler* at the signal *number*, in place of any former one."""
+
+        def on_signal(_number: int, _frame: object) -> None:
+            self.is_interrupted = self.is_interrupted or number in _INTERRUPTS
+            handler(number)
+            self.wake()
+
+        signal.signal(number, on_signal)
 
     def start(self, function: Callable[[], T]) -> Task[T]:
         """Run *function* on another thread."""
@@ -88,8 +98,3 @@ class MainThread:
     def wake(self) -> None:
         """Let wait_until() check its condition now.  For any thread."""
         self._wakes.put(None)
-
-    def _interrupt(self, number: int, _frame: object) -> None:
-        self.is_interrupted = True
-        self.on_signal(number)
-        self.wake()

@@ -467,7 +467,7 @@ def test_a_signal_releases_a_lock(node: Node, typed: Callable[..., Typed]) -> No
     A command that is still waiting fails, so that a script does not continue without the lock.
     """
     holder = typed(node.endpoint, "lock", "door", "--ttl=1000")
-    assert [holder.line().partition("/")[0], holder.line()] == ["door", "\n"]
+    assert [holder.line().partition("/")[0], holder.line().rpartition(":")[2]] == ["door", f"{holder.process.pid}\n"]
     waiter = typed(node.endpoint, "lock", "door", "--ttl=1000")
     wait_for(lambda: len(keys(node, "door/")) == 2, CALL_TIMEOUT_S, "another waits")
     for each, expected in ((waiter, (1, "", "Error: context canceled\n")), (holder, (0, "", ""))):
