@@ -254,18 +254,23 @@ REQUESTS = [
         pattern="no endpoint can be reached",
         needs=["--insecure-transport"],
     ),
-    # A mirror ends when its first write is rejected.
+    # A mirror ends when its first request is rejected.
     Row(
-        "make-mirror {echo} --prefix=m --dest-prefix=copy",
+        "make-mirror {echo} --prefix=m --dest-prefix=copy --surplus-keys=keep",
         pattern='key: "copy-1"',
         needs=["--prefix", "--dest-prefix"],
     ),
+    Row("make-mirror {echo} --prefix=k/ --dest-prefix=c/ --rev=3", pattern='key: "c/b" value: "3"', needs=["--rev"]),
     Row(
-        "make-mirror {echo} --prefix=k/ --no-dest-prefix --rev=3",
-        pattern='key: "b" value: "3"',
-        needs=["--no-dest-prefix", "--rev"],
+        "make-mirror {echo} --prefix=k/ --no-dest-prefix --dest-prefix=c/",
+        pattern="choose one",
+        needs=["--no-dest-prefix"],
     ),
-    Row("make-mirror {echo} --rev=7 --max-txn-ops=1", pattern='"t/1"(?!.*"t/2")', needs=["--max-txn-ops"]),
+    Row(
+        "make-mirror {echo} --prefix=t/ --dest-prefix=c/ --rev=7 --max-txn-ops=1",
+        pattern='"c/1"(?!.*"c/2")',
+        needs=["--max-txn-ops"],
+    ),
     Row(
         "make-mirror {echo} --dest-user=u --dest-password=p",
         pattern='name: "u" password: "p"',
@@ -274,7 +279,7 @@ REQUESTS = [
     ),
     Row(
         "make-mirror {tls} --dest-cacert={ca} --dest-cert={cert} --dest-key={key}",
-        pattern=r"Txn\(",
+        pattern=r"LeaseGrant\(",
         needs=["--dest-cacert", "--dest-key"],
         wrong_values={"--dest-cert": "{ca}"},
     ),

@@ -59,6 +59,7 @@ WITHOUT_ROW = {
         "cluster recover --yes --bump-revision",
     ),
     "e2e/commands/test_lasting.py": ("lock --stop-on-loss",),
+    "e2e/commands/test_mirror.py": ("make-mirror --surplus-keys",),
     "e2e/commands/test_scripts.py": ("get --discovery-srv --discovery-srv-name --insecure-discovery",),
     "e2e/embedding/test_dev.py": ("dev --members --control --data",),
     "e2e/process/test_containers.py": ("get --proxy-from-environment",),

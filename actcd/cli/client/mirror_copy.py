@@ -1,0 +1,156 @@
+"""The destination of `actcd make-mirror`: the keys that it has, and the writes to it."""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from actcd.cli.client.connection import error_text
+from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
+from actcd.cli.client.lasting import is_etcdctl
+from actcd.cli.client.quoting import quote
+from actcd.client.blocking.lease import grant, revoke
+from actcd.client.blocking.retries import Retries
+from actcd.client.errors import RequestTooLarge
+from actcd.client.items import interval
+from actcd.client.methods import PUT, RANGE, REPEATABLE_TXN, TIME_TO_LIVE
+from actcd.proto import rpc_pb2 as rpc
+from actcd.proto.kv_pb2 import Event
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from google.protobuf.message import Message
+
+    from actcd.cli.client.lasting import LastingClient
+    from actcd.client.methods import Method
+    from actcd.proto.kv_pb2 import KeyValue
+
+_KEYS_PER_READ: Final = 1000
+_PROBE_TTL_S: Final = 600
+"""The TTL of the lease that shows whether two addresses lead to one store.  It must outlast an outage of the source."""
+_REPEATABLE_PUT: Final = PUT._replace(repeatable=True)
+"""A repeated write of a mirror leaves the same values."""
+
+
+class MirrorCopy:
+    """The keys below *there* at the destination, which mirror those below *prefix* at the source.
+
+    Its methods raise CommandError and EtcdError.
+    """
+
+    def __init__(self, client: LastingClient, prefix: bytes, there: bytes, operations_max: int) -> None:
+        self.changes_count = 0
+        self._client = client
+        self._prefix = prefix
+        self._there = there
+        self._operations_max = operations_max
+        self._retries = Retries(client.connections.calls, "the write to the destination")
+        self._last_header: rpc.ResponseHeader | None = None
+
+    def connect(self) -> None:
+        """Connect, unless that has ever happened."""
+        self._client.connect(self._client.connections.calls)
+
+    def key_of(self, source_key: bytes) -> bytes:
+        """Return the key of the copy of *source_key*."""
+        return self._there + source_key.removeprefix(self._prefix)
+
+    def source_keys(self) -> set[bytes]:
+        """Return the present keys of the copy, as the source would name them."""
+        self.connect()
+        kvs = read_prefix(self._client, self._there, keys_only=True)
+        return {self._prefix + kv.key.removeprefix(self._there) for kv in kvs}
+
+    def check_apart_from(self, source: LastingClient) -> None:
+        """Refuse a copy that overlaps its source.
+
+        Separate clusters with equal settings have equal ids, so the test is whether the source has a new lease, too.
+        """
+        if not (self._there.startswith(self._prefix) or self._prefix.startswith(self._there)):
+            return
+        self.connect()
+        lease_id = self._retries.persist(partial(grant, self._client.connections, _PROBE_TTL_S, None)).ID
+        ask = partial(source.connections.call, TIME_TO_LIVE, rpc.LeaseTimeToLiveRequest(ID=lease_id))
+        is_same_store = Retries(source.connections.calls, "the read of the source").persist(ask).grantedTTL > 0
+        self._retries.persist(partial(revoke, self._client.connections, lease_id, None))
+        if is_same_store:
+            raise CommandError(
+                "the destination is the source's own cluster, and their prefixes overlap, so the mirror would copy "
+                "into itself: name another cluster, or a --prefix and a --dest-prefix of which neither begins with "
+                "the other",
+                EXIT_BAD_ARGUMENTS,
+            )
+
+    def write(self, events: Iterable[Event]) -> None:
+        """Apply *events* of the source, in one transaction if the destination's limits allow it."""
+        latest = {event.kv.key: event for event in events}  # a transaction may name a key only once
+        operations = [each for event in latest.values() if (each := self._operation(event)) is not None]
+        for at in range(0, len(operations), self._operations_max):
+            self._write(operations[at : at + self._operations_max])
+
+    def _operation(self, event: Event) -> rpc.RequestOp | None:
+        key = self.key_of(event.kv.key)
+        if event.type == Event.DELETE:
+            return rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=key)) if key else None
+        if not key:
+            raise CommandError(
+                f"the key {quote(event.kv.key)} would be empty without its prefix: delete it, or use --dest-prefix"
+            )
+        return rpc.RequestOp(request_put=rpc.PutRequest(key=key, value=event.kv.value))
+
+    def _write(self, operations: list[rpc.RequestOp]) -> None:
+        first, half_count = operations[0], len(operations) // 2
+        is_put = first.HasField("request_put")
+        try:
+            if is_put and not half_count:  # within a transaction, the largest values would exceed the limit
+                self._call(_REPEATABLE_PUT, first.request_put)
+            else:
+                self._call(REPEATABLE_TXN, rpc.TxnRequest(success=operations))
+            self.changes_count += len(operations)
+        except RequestTooLarge as error:
+            if not half_count:
+                key = first.request_put.key if is_put else first.request_delete_range.key
+                raise CommandError(
+                    f"the destination refuses the {first.ByteSize()} bytes of the key {quote(key)}: "
+                    f"raise its max-request-bytes ({error_text(error)})"
+                ) from error
+            self._write(operations[:half_count])
+            self._write(operations[half_count:])
+
+    def _call(self, method: Method, request: Message) -> None:
+        self.connect()
+        header = self._retries.persist(partial(self._client.connections.call, method, request)).header
+        last, self._last_header = self._last_header, header
+        if last is None or is_etcdctl():
+            return
+        if header.cluster_id != last.cluster_id or header.revision < last.revision:
+            raise CommandError(
+                "the destination was restored or replaced, and may lack earlier changes: "
+                "start the mirror again without --rev"
+            )
+
+
+def read_prefix(
+    client: LastingClient, prefix: bytes, revision: int = 0, *, keys_only: bool = False
+) -> Iterator[KeyValue]:
+    """Yield the keys below *prefix* at *revision*, or else at the present one.  Raises CommandError and EtcdError."""
+    key, end = interval(None, prefix)
+    request = rpc.RangeRequest(key=key, range_end=end, limit=_KEYS_PER_READ, revision=revision, keys_only=keys_only)
+    client.settings.check_request(request)
+    retries = Retries(client.connections.calls, "the read of the existing keys")
+    read = partial(client.connections.call, RANGE, request, timeout_s=math.inf)  # a page can have a gigabyte
+    while True:
+        try:
+            page = client.settings.checked_response(retries.persist(read))
+        except RequestTooLarge:  # for gRPC, or for a proxy
+            if request.limit == 1:
+                raise
+            request.limit //= 2
+            continue
+        yield from page.kvs
+        if not page.more:
+            return
+        request.revision = request.revision or page.header.revision
+        request.key = page.kvs[-1].key + b"\0"
