@@ -12,9 +12,9 @@ from actcd.client.aio.lease import wait_for_loss
 from actcd.client.aio.response_watch import AsyncResponseWatch
 from actcd.client.aio.retries import Retries
 from actcd.client.aio.tenure import AsyncTenure
-from actcd.client.blocks import entering, watched_exit
 from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import Job, coroutine_function, current, for_caller
+from actcd.client.drivers.blocks import entering, watched_exit
 from actcd.client.errors import (
     Closed,
     Compacted,

@@ -9,9 +9,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Self
 
 from actcd.client.aio.retries import Retries
-from actcd.client.blocks import entering, watched_exit
 from actcd.client.cursor import Watched
 from actcd.client.drivers.aio import Lock, Startable, current, now
+from actcd.client.drivers.blocks import entering, watched_exit
 from actcd.client.durations import seconds_of
 from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound, LeaseOverdue
 from actcd.client.items import name_of

@@ -13,9 +13,9 @@ from actcd.client.blocking.lease import wait_for_loss
 from actcd.client.blocking.response_watch import ResponseWatch
 from actcd.client.blocking.retries import Retries
 from actcd.client.blocking.tenure import Tenure
-from actcd.client.blocks import entering, watched_exit
 from actcd.client.cursor import Watched
 from actcd.client.drivers.blocking import Job, coroutine_function, current, for_caller
+from actcd.client.drivers.blocks import entering, watched_exit
 from actcd.client.errors import (
     Closed,
     Compacted,
