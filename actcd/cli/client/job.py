@@ -134,6 +134,8 @@ class Job:
         self._main.wake()
 
     def _on_signal(self, number: int) -> None:
+        if number in _ENDING:  # a suspended process would not act on it
+            self._must_resume = True
         if number in _FOR_PROGRAM:
             self._group.signal_program(number)
         elif number in _FOR_GROUP:
@@ -164,7 +166,9 @@ class Job:
 
     def _on_suspended(self, number: int) -> None:
         """Give the program the terminal that it needs, or else follow it, so that the shell sees its job suspended."""
-        if number in _NEEDS_TERMINAL and self._is_in_foreground:
+        # Some programs catch these signals, and then send themselves SIGSTOP.
+        may_have_caught = number == signal.SIGSTOP and not (self._has_terminal or self._is_asked_to_suspend)
+        if (number in _NEEDS_TERMINAL or may_have_caught) and self._is_in_foreground:
             self._terminal.give_to(self._group.id)
             self._must_resume = True
         elif self._is_asked_to_suspend:

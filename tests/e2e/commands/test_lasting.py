@@ -88,7 +88,7 @@ def test_a_loss_is_reported_while_the_program_runs(loss, stops, start, member, c
 
 @pytest.mark.extended
 def test_a_lock_whose_lease_outlasts_the_warning_is_kept(start, member, client):
-    command, key = holding(start, "--ttl=8")
+    command, key = holding(start, "--ttl=8", "--stop-on-loss=false")
     member.kill()
     command.wait_for(lambda: "is lost" in command.errors, "the warning")
     member.start()

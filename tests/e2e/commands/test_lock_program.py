@@ -88,6 +88,13 @@ def test_a_program_that_survives_sighup_keeps_its_lock_and_its_children(start, c
     assert [item.text.rpartition(":")[2] for item in client.range(prefix="job/")] == [str(command.process.pid)]
 
 
+def test_a_signal_ends_a_suspended_program(start):
+    command, program = working(start, "echo $$; kill -STOP $$")
+    wait_for(lambda: state_of(program) == "T", PATIENCE_S, "the program is suspended")
+    command.process.terminate()
+    assert command.exit_code() == 255
+
+
 def test_a_program_under_nohup_ignores_sighup(start):
     command = start("lock", "job", "--", "sh", "-c", "kill -HUP $PPID $$; echo alive", tool=["nohup", *ACTCD])
     assert (command.exit_code(), command.lines) == (0, ["alive"])
@@ -189,6 +196,15 @@ def test_a_script_has_the_terminal_again_after_its_lock(shell):
     shell.type("\x04")
     shell.read_until("began ")
     shell.converse("two")
+
+
+def test_a_program_that_catches_sigttin_gets_the_terminal(shell, tmp_path):
+    (tmp_path / "catch.py").write_text(
+        "import os, signal; signal.signal(signal.SIGTTIN, lambda *_: signal.raise_signal(signal.SIGSTOP)); "
+        "print(f'began {os.getpid()}.', flush=True); print('got', input())"
+    )
+    talking(shell, f"{LOCK} {sys.executable} catch.py | cat")
+    shell.converse("one")
 
 
 def test_a_program_that_never_reads_follows_the_keys_of_a_pipeline(shell):
