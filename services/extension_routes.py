@@ -129,6 +129,8 @@ class ExtensionRoutes(NamedTuple):
     """Whether the listener is the one that extensions call."""
     hosts: frozenset[str] = frozenset()
     """Host names under which browsers open the pages, as the console's option `hosts` gives them."""
+    required: frozenset[str] = frozenset()
+    """The names of the extensions without which the member is not ready."""
 
     def updated(self, newer: ExtensionRoutes, backend: ExtensionBackend, clock: Clock) -> ExtensionRoutes:
         """Return *newer* for one listener, as an instance of this class."""

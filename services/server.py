@@ -246,6 +246,10 @@ class Queries(Protocol):
     def raft_status(self, then: Callable[[Mapping[str, object]], None]) -> None:
         """Call *then* with the state of raft, in the form in which a page shows it."""
 
+    @property
+    def required_extensions(self) -> frozenset[str]:
+        """The names of the extensions without which the member is not ready."""
+
     def describe_extensions(self, then: Callable[[Sequence[Mapping[str, object]]], None]) -> None:
         """Call *then* with the states of the extensions, in the form in which a page shows them."""
 

@@ -16,7 +16,7 @@ import structlog
 from actcd.config.auth import parse_token_options
 from actcd.config.schema import NO_PASSWORD_FILE
 from actcd.config.tls import clients_side, peers_side
-from actcd.config.validation import NOT_FILES, validate_bootstrap
+from actcd.config.validation import validate_bootstrap
 from actcd.core.apply.auth import ENABLED_KEY
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.seats.survey import names
@@ -26,6 +26,7 @@ from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.own_data import expect_own_data
 from actcd.daemon.bootstrap.root_password import STAYS_OPEN, read_root_password
 from actcd.daemon.listeners.peer_dialer import proxies_of
+from actcd.daemon.log_faults import output_faults
 from actcd.daemon.process.system import SYSTEM_CLOCK, THIS_MACHINE, resolve
 from actcd.daemon.process.tracing import NoTracing, start_tracing
 from actcd.daemon.tls.load import check_files, tls_files
@@ -54,7 +55,7 @@ def start_faults(loaded: Loaded) -> list[str]:
     """Return the faults of the data directory, and of the files that the settings name."""
     config = loaded.config
     return list(
-        filter(None, (seat_fault(config), *_data_faults(loaded), *resource_faults(config), *_log_faults(config)))
+        filter(None, (seat_fault(config), *_data_faults(loaded), *resource_faults(config), *output_faults(config)))
     )
 
 
@@ -124,19 +125,3 @@ def _stays_open(config: Config, store: Path) -> bool:
         return read_live_rows(store, Bucket.AUTH.prefix).get(ENABLED_KEY) != b"\x01"
     except OSError:
         return not (store.exists() or config.seats.members or config.clustering.initial_cluster_state == "existing")
-
-
-def _log_faults(config: Config) -> Iterator[str]:
-    settings = config.logging
-    is_folder, exists = os.path.isdir, os.path.exists  # unlike the methods of Path, they raise no errors
-    # check-config may run as another user or on another machine, where permissions say nothing about the member's.
-    is_members_user = is_folder(config.member.data_dir) and os.access(config.member.data_dir, os.W_OK)
-    for output in () if "/dev/null" in settings.log_outputs else sorted(set(settings.log_outputs) - NOT_FILES):
-        folder = os.path.split(output)[0] or "."
-        if is_folder(output):
-            yield f"log-outputs: {output} is a folder"
-        elif not is_folder(folder):
-            if not settings.enable_log_rotation:
-                yield f"log-outputs: the folder of {output} does not exist"
-        elif "\0" in output or (is_members_user and not os.access(output if exists(output) else folder, os.W_OK)):
-            yield f"log-outputs: {output} cannot be written"

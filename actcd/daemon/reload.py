@@ -26,6 +26,7 @@ from actcd.core.metrics import Sample
 from actcd.core.printable import shortened
 from actcd.core.secret import without_secrets
 from actcd.daemon.fresh_check import FreshCheck, Launch
+from actcd.daemon.log_faults import open_required_logs
 from actcd.daemon.logging.logger import write_notes
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.stamps import module_files, named_files, stamps
@@ -92,9 +93,9 @@ class ConfigFile(NamedTuple):
         text = None
         with suppress(OSError, ValueError):
             text = self.machine.read_text(self.path) if self.path else ""
-        return Reading(
-            text, [each.current_files() for each in self.extensions], stamps(self.loaded.config, self.modules)
-        )
+        files = [each.current_files() for each in self.extensions]
+        logs = [each.required_log for each in self.extensions if each.required_log]
+        return Reading(text, files, stamps(self.loaded.config, self.modules, logs))
 
 
 def followed_file(path: str, loaded: Loaded, arguments: Sequence[str]) -> ConfigFile | None:
@@ -234,6 +235,8 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
                 file.path, file.machine if text is None else file.machine._replace(read_text=lambda _: text)
             )
             extensions = find_extensions(loaded.config.own.extensions, file.extensions)
+            open_logs = {each.required_log for each in file.extensions}
+            open_required_logs(each for each in extensions if each.required_log not in open_logs)
         except (ConfigError, ExtensionLoadError) as refused:
             self._load_fault = without_secrets(str(refused))
             return

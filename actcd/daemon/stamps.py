@@ -49,9 +49,9 @@ def module_files(config: Config) -> list[str]:
     return found
 
 
-def stamps(config: Config, modules: Iterable[str]) -> list[object]:
-    """Return a value that changes with the named files, the *modules*, and the places of the log."""
-    logs = (each for each in config.logging.log_outputs if each not in NOT_FILES)
+def stamps(config: Config, modules: Iterable[str], required_logs: Iterable[str]) -> list[object]:
+    """Return a value that changes with the named files, the *modules*, and the places of the logs."""
+    logs = [*(each for each in config.logging.log_outputs if each not in NOT_FILES), *required_logs]
     return [*map(_stamp, (*named_files(config), *modules)), *map(_log_stamp, logs)]
 
 

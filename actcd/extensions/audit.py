@@ -50,12 +50,16 @@ class AuditOptions:
 class AuditActor(ExtensionActor):
     """Writes the audit log.
 
-    Owns: its files.  Tells: no other actor.  Fails when: they cannot be written.
+    Owns: its files.  Tells: no other actor.  Fails when: they cannot be written.  Its member is then not ready.
     """
 
     Options = AuditOptions
     observes_calls = True
     runs_on_learners = True
+
+    @classmethod
+    def required_log(cls, options: AuditOptions) -> str:
+        return options.path
 
     def setup(self) -> None:
         options: AuditOptions = self.node.options

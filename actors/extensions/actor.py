@@ -118,6 +118,11 @@ class ExtensionActor(NodeActor[Any]):
         return ""
 
     @classmethod
+    def required_log(cls, options: Any) -> str:  # noqa: ARG003
+        """Name a file without which the member does not start. It is then not ready while this extension is failing."""
+        return ""
+
+    @classmethod
     def predecessor(cls, options: Any, cluster_ids: Sequence[int], given_up: Callable[[], bool]) -> Predecessor | None:
         """Return the cluster that a new one on the seats of *cluster_ids* succeeds, if any. Raises FoundingRefused."""
 

@@ -128,6 +128,10 @@ class ServerQueries:
     def raft_status(self, then: Callable[[Mapping[str, object]], None]) -> None:
         self._replies.query_raft(self._refs.raft, RaftStatus(), then)
 
+    @property
+    def required_extensions(self) -> frozenset[str]:
+        return self.additions.required
+
     def describe_extensions(self, then: Callable[[Sequence[Mapping[str, object]]], None]) -> None:
         self.additions.describe(then)
 

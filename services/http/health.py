@@ -6,6 +6,7 @@ operations guide; the format of the responses is that of Kubernetes' health endp
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import parse_qs
 
@@ -14,7 +15,7 @@ from actcd.override import override
 from actcd.services.server import ReadWaiter
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from actcd.core.types import MemberId
     from actcd.net.rpc import HttpRequest, HttpResponder, Status
@@ -25,6 +26,9 @@ if TYPE_CHECKING:
 
 CORRUPT: Final = 2
 """Number of the CORRUPT alarm."""
+
+AUDIT_LOG: Final = "audit_log"
+"""A check that etcd lacks. Only a member with such a log lists it."""
 
 TEXT: Final = (("content-type", "text/plain; charset=utf-8"), ("x-content-type-options", "nosniff"))
 
@@ -74,10 +78,12 @@ class HealthCheckHandler:
             "serializable_read": self._check_serializable_read,
             "linearizable_read": self._check_linearizable_read,
             "non_learner": self._check_non_learner,
+            AUDIT_LOG: self._check_audit_log,
         }
         self._checks = every if kind == "readyz" else {"serializable_read": self._check_serializable_read}
         self._last: dict[str, int] = {}
-        self._counts = {(name, status): 0 for name in self._checks for status in ("success", "error")}
+        etcds = [name for name in self._checks if name != AUDIT_LOG]
+        self._counts = Counter({(name, status): 0 for name in etcds for status in ("success", "error")})
 
     @property
     def paths(self) -> Sequence[str]:
@@ -88,7 +94,9 @@ class HealthCheckHandler:
         """Run the requested checks in order, and respond."""
         query = parse_qs(request.query, keep_blank_values=True)
         _, _, single = request.path.removeprefix("/").partition("/")
-        excluded = query.get("exclude", ())
+        excluded = query.get("exclude", [])
+        if not self._node.queries.required_extensions:
+            excluded.append(AUDIT_LOG)
         checks = [single] if single else [name for name in self._checks if name not in excluded]
         self._run_checks(_CheckRequest(checks, "verbose" in query), 0, [], responder)
 
@@ -145,3 +153,12 @@ class HealthCheckHandler:
 
     def _check_non_learner(self, _responder: HttpResponder, report: Report) -> None:
         report("not supported for learner" if self._node.status.is_learner else "")
+
+    def _check_audit_log(self, _responder: HttpResponder, report: Report) -> None:
+        required = self._node.queries.required_extensions
+
+        def judge(states: Sequence[Mapping[str, object]]) -> None:
+            failing = [str(each["name"]) for each in states if each["failing"] and each["name"] in required]
+            report(f"{', '.join(failing)} is failing" if failing else "")
+
+        self._node.queries.describe_extensions(judge)

@@ -300,6 +300,8 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         self.deadlines.append(deadline)
         return timeout_s, lambda: self.deadlines.remove(deadline)
 
+    required_extensions: frozenset[str] = frozenset()
+
     def describe_extensions(self, then: Callable[[Any], None]) -> None:
         self.asked.append(("extensions", then))
 

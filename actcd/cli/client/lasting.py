@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import math
 import sys
-from pathlib import PurePath
 from threading import Thread
 from typing import TYPE_CHECKING, Final, Self
 
 from actcd.cli.client.connection import check_files, client_settings, connect, error_text
 from actcd.cli.client.errors import CallError
 from actcd.cli.client.options import COMMAND_TIMEOUT, settings_of
+from actcd.cli.names import has_etcds_name
 from actcd.client.blocking.connections import Connections
 from actcd.client.blocking.line import Login
 from actcd.client.errors import EtcdError
@@ -62,7 +62,7 @@ class LastingClient:
         try:
             connect(caller, self.settings.dial_timeout_s)
         except CallError as error:
-            if not (error.may_pass and is_etcdctl()) or self.settings.user:
+            if not (error.may_pass and has_etcds_name()) or self.settings.user:
                 raise
             report(f"Warning: {error}; still trying")
             connect(caller, math.inf)
@@ -76,11 +76,6 @@ def lasting_settings(given: Invocation) -> Settings:
         command_timeout_s=settings.command_timeout_s if COMMAND_TIMEOUT in given else REQUEST_TIMEOUT_S,
         keepalive_timeout_s=settings.keepalive_timeout_s or PING_TIMEOUT_S,
     )
-
-
-def is_etcdctl() -> bool:
-    """Whether the program was called by that name, as in the image."""
-    return PurePath(sys.argv[0]).name == "etcdctl"
 
 
 def report(text: str) -> None:

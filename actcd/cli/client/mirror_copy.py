@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.connection import error_text
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
-from actcd.cli.client.lasting import is_etcdctl
 from actcd.cli.client.quoting import quote
+from actcd.cli.names import has_etcds_name
 from actcd.client.blocking.lease import grant, revoke
 from actcd.client.blocking.retries import Retries
 from actcd.client.errors import RequestTooLarge
@@ -123,7 +123,7 @@ class MirrorCopy:
         self.connect()
         header = self._retries.persist(partial(self._client.connections.call, method, request)).header
         last, self._last_header = self._last_header, header
-        if last is None or is_etcdctl():
+        if last is None or has_etcds_name():
             return
         if header.cluster_id != last.cluster_id or header.revision < last.revision:
             raise CommandError(

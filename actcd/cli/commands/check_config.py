@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from actcd.config.errors import ConfigError
 from actcd.config.flags import variable_of
 from actcd.config.load import load
+from actcd.daemon.log_faults import required_log_faults
 from actcd.daemon.preflight import seat_fault, start_faults
 from actcd.daemon.tls.load import certificate_flaws, unused_missing_files
 from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions, notes_of
@@ -33,9 +34,12 @@ def findings(flags: FlagValues, environ: Mapping[str, str], machine: SystemInfo)
         yield "warning" if fault == elsewhere else "error", fault
     port_holders: set[str] = set()
     try:
-        notes += tuple(notes_of(find_extensions(config.own.extensions, port_holders=port_holders)))
+        extensions = find_extensions(config.own.extensions, port_holders=port_holders)
     except ExtensionLoadError as refused:
         yield "error", str(refused)
+    else:
+        notes += tuple(notes_of(extensions))
+        yield from (("error", fault) for fault in required_log_faults(config, extensions))
     for name in sorted(port_holders):
         yield "note", f"the module {name} could not be checked: it opens a port that is in use, perhaps by the member"
     for note in notes:

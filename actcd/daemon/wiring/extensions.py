@@ -74,6 +74,7 @@ class ExtensionActors:
             pages={path: number for number, each in numbered for path in each.declared.pages},
             hosts=frozenset(host for each in extensions for host in each.declared.hosts),
             observes=any(each.make.observes_calls for each in extensions),
+            required=frozenset(each.name for each in extensions if each.required_log),
             closed=frozenset(
                 path
                 for each in extensions

@@ -11,6 +11,7 @@ from http.client import HTTPConnection, HTTPSConnection
 import grpc
 import pytest
 
+from actcd import Client
 from actcd.archive.buckets.objects import Folder, open_objects
 from actcd.archive.format.catalog import Catalog
 from actcd.core.seats.report import State
@@ -87,16 +88,19 @@ def test_a_wiped_member_votes_again_under_writes(seats):
 
 @pytest.mark.extended
 def test_an_audit_log_that_crashes_in_a_loop_shows_in_the_status_and_in_the_metric_of_its_alert(seats, tmp_path):
-    (tmp_path / "folder").write_text("a file is in the way")
     audit = {"actor": "actcd.extensions.audit:AuditActor", "options": {"path": str(tmp_path / "folder" / "audit")}}
     seats.settings["extensions"] = [audit]
     seats.found("a")
+    (tmp_path / "folder").rename(tmp_path / "former")
+    (tmp_path / "folder").write_text("a file is in the way")
+    with Client(seats["a"].endpoint, timeout=60) as client:
+        client.put("recorded", "")
     status = seats.wait_until(lambda status: status["seats"][0]["failingExtensions"], "the status has the extension")
     assert [each["name"] for each in status["seats"][0]["failingExtensions"]] == ["AuditActor"]
     assert "The extension AuditActor of a does not run" in seats["a"].command("status").stdout
     endpoint = seats["a"].endpoint
     assert 'actcd_extension_failing{extension="AuditActor"} 1' in get(HTTPConnection(endpoint), "/metrics")[1]
-    assert get(HTTPConnection(endpoint), "/readyz")[0] == 200, "the store serves without it"
+    assert get(HTTPConnection(endpoint), "/readyz")[0] == 503
 
 
 @pytest.mark.extended

@@ -85,6 +85,12 @@ def test_the_explicit_forms_work(node, line, stdin, left):
     assert (done.returncode, done.stderr, list(node.dump())) == (0, "", left)
 
 
+@pytest.mark.parametrize("line", ["lock '' true", "elect '' me", "elect '' --listen"])
+def test_a_lock_needs_a_name(node, line):
+    done = run(node, line)
+    assert (done.returncode, "the name is empty" in done.stderr) == (128, True)
+
+
 def test_a_grant_replaces_the_permission_for_its_range(node):
     for line in ("read a", "readwrite a --prefix", "read a --prefix", "read a --prefix"):
         assert run(node, f"role grant-permission some {line}").stdout == "Role some updated\n"

@@ -156,6 +156,8 @@ TABLE = {
     "client().lock(None)": REFUSED,
     "client().lock('a', ttl=None).acquire()": REFUSED,
     "client().lock('a').acquire(1, blocking=None)": Unavailable,
+    "client().lock('a').acquire(-1, blocking=False)": Unavailable,
+    "client().lock('a').acquire(1, blocking=False)": REFUSED,
     "client().semaphore('a', '')": REFUSED,
     "client().cache('/a', wait=None)": Unavailable,
     "client().register('/a', wait='')": Unavailable,
