@@ -92,6 +92,8 @@ work after `actcd`.
   A repeated `--endpoints` adds to the list.
 - A command can be abbreviated, as in `etcdctl endp stat`. After `actcd`, the first word must be complete.
 - A flag overrides its variable, where etcdctl fails. Surplus words and negative numbers are refused.
+- After `actcd`, a command refuses an empty prefix in `del` or a permission, an empty new password, and `del A B`
+  without `--range`. A grant replaces the role's permission for its range even where etcd would add a second one.
 - Commands on files, such as `snapshot restore`, accept the global flags and their variables, and ignore those that
   they do not need, as in etcdctl 3.5. The commands `actcd cluster` refuse `--endpoints`: the configuration file
   selects their cluster.
