@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.client.drivers.aio import Background, current, interrupts_client
+from actcd.client.forks import note_fork, notice_fork
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -14,6 +15,11 @@ class Workers:
     """Starts background tasks, and keeps them for close() to wait for."""
 
     def __init__(self) -> None:
+        self.after_fork()
+        note_fork(self)
+
+    def after_fork(self) -> None:
+        """Start without workers.  After a fork without Python's hooks, the parent's threads seem to run for ever."""
         self._started: set[Background] = set()
         self._tidy_count = 0
         """The number of workers at which the ended ones are dropped.  Thousands start at once when leases are lost."""
@@ -22,6 +28,7 @@ class Workers:
 
     def start(self, function: Callable[[], Awaitable[None]], name: str) -> Background:
         """Run *function* in the background."""
+        notice_fork()
         if len(self._started) >= self._tidy_count:
             self._started -= {each for each in self._started.copy() if not each.is_running}
             self._tidy_count = 2 * len(self._started)
@@ -42,6 +49,7 @@ class Workers:
 
     def resume(self) -> None:
         """Continue the lasting work of earlier event loops in the running one, if there is one."""
+        notice_fork()
         for each in self._lasting.copy():
             if each.is_aborted and current() is not None:
                 self._lasting.pop(each)()

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Self
 
 from actcd.client.drivers.blocking import Lock, Startable
 from actcd.client.errors import Closed
+from actcd.client.forks import note_fork, notice_fork
 from actcd.client.outcome import DEADLINE_EXCEEDED, Outcome
 
 if TYPE_CHECKING:
@@ -33,10 +34,16 @@ class Stream(Startable):
         self._call: tuple[Line, Exchange] | None = None
         self._may_repeat = True
         self._is_closed = False
+        self.after_fork()
+        note_fork(self)
+
+    def after_fork(self) -> None:
+        """Start without the locks of the parent's threads.  In the child, the call has lost its connection."""
         self._starting, self._reading = Lock(), Lock()
 
     def start(self) -> None:
         """Send the first request, unless that has happened."""
+        notice_fork()
         with self._starting:
             if self._call is None and not self._is_closed:
                 method = self._method
@@ -58,6 +65,7 @@ class Stream(Startable):
 
     def close(self) -> None:
         """End the call, and the iteration over it."""
+        notice_fork()
         self._is_closed = True
         if (call := self._call) is not None:
             call[1].cancel()
@@ -66,6 +74,7 @@ class Stream(Startable):
         return self
 
     def __next__(self) -> Any:  # of the method's type
+        notice_fork()
         with self._reading:
             return self._receive()
 

@@ -171,7 +171,7 @@ class Background:
 
     @property
     def is_running(self) -> bool:
-        """Whether the function is running.  False in a forked child."""
+        """Whether the function is running."""
         return self._thread.is_alive()
 
     @property
