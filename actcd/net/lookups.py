@@ -1,5 +1,8 @@
 """Lookups in DNS that have a time limit, and fall back on their last answer while the name server is silent.
 
+A last answer serves only while no fresh one can be had.  A connection that relies on it is *tied* to the name: the name
+server is asked until it answers, and the connection ends if that answer contradicts it.
+
 The system's resolver has no timeout and cannot be cancelled.  So it runs on daemon threads: a shared pool could be
 full, and Python would wait for it at the exit.  This module takes no shared lock, because signal handlers call it, too.
 """
@@ -11,10 +14,11 @@ import os
 import socket
 import threading
 import time
+import weakref
 from contextlib import suppress
 from copy import copy
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final, Generic, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, Self, TypeVar
 
 if TYPE_CHECKING:
     import asyncio
@@ -22,8 +26,15 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-PATIENCE_S: Final = 0.5
-"""Seconds for the name server, after which the last answer is used."""
+PATIENCE_S: Final = 5.0
+"""The longest wait for the name server, in seconds, after which the last answer is used."""
+CONNECT_S: Final = 1.0
+"""Seconds of a timeout that are left for connecting to a last address, but at most half of it."""
+SILENT_PATIENCE_S: Final = 0.5
+SILENCE_S: Final = 10.0
+"""The wait is only SILENT_PATIENCE_S if the last answer was needed within SILENCE_S, and none has come since."""
+CONFIRM_S: Final = 2.0
+"""Seconds between questions while connections are tied to a name."""
 REPEAT_S: Final = 1.0
 """Seconds for which later lookups of a name share a thread.  The resolver would repeat a lost question only after 5."""
 THREADS_MAX: Final = 5
@@ -41,6 +52,8 @@ class Lookup(Generic[T]):
         """Begin the lookup.  One that *is_local* needs no name server, and so no thread."""
         self._name = name
         self._outcome: tuple[T] | Exception | None = None
+        self._borrowed: tuple[T] | None = None
+        """The last answer, if result() has returned it."""
         self._ended = threading.Lock()
         self._ended.acquire()
         self._on_end: Callable[[], object] = lambda: None
@@ -71,7 +84,10 @@ class Lookup(Generic[T]):
 
     def wait_limit_s(self, timeout_s: float) -> float:
         """Return the part of *timeout_s* that is worth waiting.  A last answer needs time for its connection."""
-        return timeout_s if self._question.last is None else min(PATIENCE_S, timeout_s / 2)
+        if self._question.last is None:
+            return timeout_s
+        is_silent = time.monotonic() < self._question.missed_s + SILENCE_S
+        return min(SILENT_PATIENCE_S if is_silent else PATIENCE_S, max(timeout_s - CONNECT_S, timeout_s / 2))
 
     def wait(self, timeout_s: float) -> None:
         """Wait until the lookup is over, or for *timeout_s*."""
@@ -111,10 +127,16 @@ class Lookup(Generic[T]):
         if isinstance(outcome, tuple):
             return outcome[0]
         if last is not None and (outcome is None or _is_transient(outcome)):
+            self._borrowed, self._question.missed_s = last, time.monotonic()
             return last[0]  # type: ignore[no-any-return]
         if outcome is None:
             raise TimeoutError(f"lookup {self._name}: {SILENT}")
         raise type(outcome)(outcome.errno, self.failure) if isinstance(outcome, OSError) else copy(outcome)
+
+    def tie(self, connection: socket.socket, is_confirmed: Callable[[T], bool]) -> None:
+        """If result() was the last answer, end *connection* at the next fresh one, unless that *is_confirmed*."""
+        if self._borrowed is not None:
+            self._question.tie(_Tie(weakref.ref(connection), self._borrowed, is_confirmed))
 
     def end(self, outcome: tuple[T] | Exception) -> None:
         """Record the resolver's *outcome*, and end the wait."""
@@ -123,12 +145,32 @@ class Lookup(Generic[T]):
         self._on_end()
 
 
+class _Tie(NamedTuple):
+    """A connection that relies on a last answer."""
+
+    connection: weakref.ref[socket.socket]
+    borrowed: tuple[Any]
+    is_confirmed: Callable[[Any], bool]
+
+    @property
+    def is_open(self) -> bool:
+        return (connection := self.connection()) is not None and connection.fileno() >= 0
+
+    def end(self) -> None:
+        """End the connection from any thread.  Its owner finds it lost, and closes it."""
+        if (connection := self.connection()) is not None:
+            with suppress(OSError):
+                socket.socket.shutdown(connection, socket.SHUT_RDWR)  # SSLSocket's own method would first drop its TLS
+
+
 class _Question:
     """The state that all lookups of one name share.  The first thread that returns ends all of them."""
 
     def __init__(self, ask: Callable[..., object], *arguments: Hashable) -> None:
         self._ask, self._arguments = ask, arguments
         self.last: tuple[Any] | None = None
+        self.missed_s = -math.inf
+        """When a lookup has last gone without a fresh answer, unless one has come since."""
         self._reset()
 
     def _reset(self) -> None:
@@ -137,11 +179,47 @@ class _Question:
         self._asked_s = -math.inf
         self._permits = [None] * THREADS_MAX
         """One for each further thread that may ask."""
+        self._ties: dict[int, _Tie] = {}
+        """By id(), because an answer may have no hash."""
+        self._confirming = threading.Lock()
+        """Held by the thread that asks for them.  Nothing waits for it."""
+
+    def _notice_fork(self) -> None:
+        if self._process_id != os.getpid():  # the threads and the connections have stayed in the parent process
+            self._reset()
 
     def add(self, lookup: Lookup[Any]) -> None:
-        if self._process_id != os.getpid():  # the threads have stayed in the parent process
-            self._reset()
+        self._notice_fork()
         self.waiting.add(lookup)
+
+    def tie(self, tie: _Tie) -> None:
+        self._ties[id(tie)] = tie
+        self._settle()  # the answer may have come while the connection was made
+        if self._ties and not self._confirming.locked():
+            with suppress(RuntimeError):  # without threads, the next lookup settles it
+                threading.Thread(target=self._confirm, name="DNS confirmation", daemon=True).start()
+
+    def _confirm(self) -> None:
+        """Ask again while connections are tied, because a question can fail without an answer."""
+        confirming = self._confirming
+        while self._ties and confirming.acquire(blocking=False):
+            try:
+                time.sleep(CONFIRM_S)
+                self._settle()
+                if self._ties:
+                    self.ask_in_background()
+            finally:
+                confirming.release()
+
+    def _settle(self) -> None:
+        """Drop the ties that are closed, or older than the last answer; end the connections that it contradicts."""
+        self._notice_fork()  # green threads also run in a child
+        for key, tie in self._ties.copy().items():
+            last = self.last
+            if last is tie.borrowed and tie.is_open:
+                continue
+            if self._ties.pop(key, None) and tie.is_open and not (last and tie.is_confirmed(last[0])):
+                tie.end()
 
     def ask_in_background(self) -> None:
         if self._permits and time.monotonic() >= self._asked_s + REPEAT_S:
@@ -160,12 +238,14 @@ class _Question:
         outcome: tuple[object] | Exception
         try:
             outcome = self.last = (self._ask(*self._arguments),)
+            self.missed_s = -math.inf
         except Exception as error:  # noqa: BLE001 - result() raises it
             outcome = copy(error)  # without the traceback, which refers to this frame
             if not _is_transient(error):  # the addresses may belong to another owner by now
                 self.last = None
         self._permits.append(None)
         self._asked_s = -math.inf
+        self._settle()
         for lookup in self.waiting.copy():
             with suppress(KeyError):  # another thread has ended it
                 self.waiting.remove(lookup)

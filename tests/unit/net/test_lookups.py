@@ -5,8 +5,10 @@ import select
 import socket
 import ssl
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from functools import partial
 
 import pytest
 
@@ -52,7 +54,72 @@ def test_only_a_name_without_last_addresses_gets_all_the_time(names):
     names.publish("a.test", "127.0.0.1")
     found("a.test")
     with dialing.look_up("a.test", 1) as known, dialing.look_up("b.test", 1) as new:
-        assert [known.wait_limit_s(9), known.wait_limit_s(0.2), new.wait_limit_s(9)] == [lookups.PATIENCE_S, 0.1, 9]
+        assert [known.wait_limit_s(each) for each in (9, 3, 0.2)] == [lookups.PATIENCE_S, 2, 0.1]
+        assert new.wait_limit_s(9) == 9
+
+
+def test_the_wait_is_short_only_while_the_name_server_is_known_to_be_silent(names, monkeypatch):
+    def limit_s():
+        with dialing.look_up("a.test", 1) as lookup:
+            return lookup.wait_limit_s(9)
+
+    names.publish("a.test", "127.0.0.1")
+    found("a.test")
+    names.fall_silent()
+    assert limit_s() == lookups.PATIENCE_S
+    found("a.test", 0)
+    assert limit_s() == lookups.SILENT_PATIENCE_S
+    with monkeypatch.context() as patch:
+        patch.setattr(lookups, "SILENCE_S", 0)
+        assert limit_s() == lookups.PATIENCE_S
+    names.answer()
+    found("a.test")
+    assert limit_s() == lookups.PATIENCE_S
+
+
+def connect_in_a_loop():
+    return asyncio.run(dialing.connect_async("a.test", 1, timeout_s=2))
+
+
+def has_ended(connection, timeout_s):
+    return bool(select.select([connection], [], [], timeout_s)[0])
+
+
+@pytest.mark.parametrize("connect", [partial(dialing.connect, "a.test", 1, 2), connect_in_a_loop])
+@pytest.mark.parametrize("trouble", [NameServer.fall_silent, NameServer.fail])
+@pytest.mark.parametrize("answer", ["the same", "another", "none"])
+def test_only_a_connection_to_a_last_address_ends_at_another_answer(names, monkeypatch, connect, trouble, answer):
+    """No further lookup is needed for that."""
+    monkeypatch.setattr(lookups, "CONFIRM_S", 0.02)
+    with socket.create_server(("127.0.0.1", 0)) as former:
+        address = "{}:{}".format(*former.getsockname())
+        names.publish("a.test", address)
+        with connect() as fresh, monkeypatch.context() as patch:
+            patch.setattr(lookups, "PATIENCE_S", 0)
+            trouble(names)
+            with connect() as tied:
+                names.publish(
+                    "a.test", *{"the same": ["127.0.0.2", address], "another": ["127.0.0.2"], "none": []}[answer]
+                )
+                assert not has_ended(tied, 0.05)
+                names.answer()
+                while lookups._shared_question(dialing._addresses, "a.test", 1)._confirming.locked():
+                    time.sleep(0.01)
+                ends = answer != "the same"
+                assert [has_ended(tied, WAIT_S * ends), has_ended(fresh, 0)] == [ends, False]
+
+
+def test_an_answer_that_comes_while_the_connection_is_made_ends_it(names):
+    with socket.create_server(("127.0.0.1", 0)) as former:
+        names.publish("a.test", "{}:{}".format(*former.getsockname()))
+        found("a.test")
+        names.fall_silent()
+        with dialing.look_up("a.test", 1) as lookup, dialing.connect_any(lookup.result(), WAIT_S)[0] as connection:
+            names.publish("a.test", "127.0.0.2")
+            names.answer()
+            lookup.wait(WAIT_S)
+            dialing.tie(lookup, connection)
+            assert has_ended(connection, 0)
 
 
 def test_hanging_lookups_are_bounded_and_a_late_answer_is_kept(names, monkeypatch):
