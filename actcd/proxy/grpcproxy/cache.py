@@ -1,8 +1,8 @@
 """Cache of range responses, for serializable reads of the same range.  Pure.
 
 As in etcd's proxy, an entry is removed when a write through this proxy touches its range, when its revision is
-compacted, or when the cache is full.  Serializable reads may therefore return old data.  In contrast to etcd, no entry
-is older than a write to its range that this proxy has acknowledged, whichever member the response came from.
+compacted, or when the cache is full.  In contrast to etcd, it also ends after AGE_S_MAX, and no entry is older than a
+write to its range that this proxy has acknowledged, whichever member the response came from.
 
 The cache is for requests without a token only.  The caller must not serve requests with a token from it, nor add their
 responses, because different users may read different keys.
@@ -26,6 +26,9 @@ ENTRIES_MAX: Final = 2048
 BYTES_MAX: Final = 64 << 20
 """Total size of the cached responses; the number of entries alone would not limit it."""
 
+AGE_S_MAX: Final = 3.0
+"""Seconds from a request until its response is no longer used.  Leases expire, and writes bypass the proxy."""
+
 WRITES_REMEMBERED: Final = 1024
 """Recent writes that new responses are compared with, because a response may come from a member that lags behind."""
 
@@ -47,6 +50,14 @@ class Entry(NamedTuple):
     revision: int
     """Revision of the request; 0 for the latest, whose response is outdated by writes."""
     answer: bytes
+    ends_s: float
+
+
+class Reading(NamedTuple):
+    """The start of a read whose response may be cached."""
+
+    clears_count: int
+    began_s: float
 
 
 class WriteEnd(NamedTuple):
@@ -74,35 +85,40 @@ class RangeCache:
         """Cache keys of requests for ranges at the latest revision."""
         self._bytes = 0
         self._compacted = -1
+        self._compacted_ends_s = 0.0
+        """When the entries from before that compaction have ended.  From then on, the members decide."""
         self._writes: deque[WriteEnd] = deque()
         """The latest writes, oldest first."""
         self._forgotten = WriteEnd(*EVERYTHING, 0, 0.0)
         """Summary of all earlier writes, for the range of all keys."""
-        self.rules = 0
-        """Number of calls of `clear` so far.  A read remembers it when it begins, and passes it to `add`."""
+        self._clears_count = 0
 
     def __len__(self) -> int:
         return len(self._entries)
 
     def find(self, request: RangeRequest) -> bytes | None:
         """Return the response to *request*, whether or not that is serializable.  Raises Compacted."""
-        name = name_of(request)
-        if 0 < request.revision < self._compacted:
+        name, now_s = name_of(request), self._now_s()
+        if 0 < request.revision < self._compacted and now_s < self._compacted_ends_s:
             self._drop(name)
             raise Compacted
         entry = self._entries.get(name)
-        if entry is None:
+        if entry is None or now_s >= entry.ends_s:
+            self._drop(name)
             return None
         self._entries.move_to_end(name)
         return entry.answer
 
-    def add(self, request: RangeRequest, answer: bytes, read_at: int, rules: int) -> None:
-        """Cache *answer*, which a member returned at revision *read_at*, unless it may lack a write.
+    def begin(self) -> Reading:
+        """Return the argument of `add` for a request that is sent now."""
+        return Reading(self._clears_count, self._now_s())
 
-        *rules* is the value of `self.rules` when the request was sent.
-        """
+    def add(self, request: RangeRequest, answer: bytes, read_at: int, reading: Reading) -> None:
+        """Cache *answer*, which a member returned at revision *read_at*, unless it may lack a write."""
         revision = max(request.revision, 0)
-        if rules != self.rules or (revision and revision <= self._compacted) or len(answer) > self._bytes_max:
+        if reading.clears_count != self._clears_count:
+            return
+        if (revision and revision <= self._compacted) or len(answer) > self._bytes_max:
             return
         if not revision and self._may_lack_write(read_at, request.key, request.range_end):
             return
@@ -110,7 +126,7 @@ class RangeCache:
         if len(name) > RANGE_BYTES_MAX:
             return
         self._drop(name)
-        self._entries[name] = Entry(request.key, request.range_end, revision, answer)
+        self._entries[name] = Entry(request.key, request.range_end, revision, answer, reading.began_s + AGE_S_MAX)
         self._bytes += len(answer)
         if not revision:
             if request.range_end:
@@ -147,12 +163,14 @@ class RangeCache:
         self._drop_all(names)
 
     def compact(self, revision: int) -> None:
-        """Reject reads below *revision* from now on."""
-        self._compacted = max(self._compacted, revision)
+        """Reject reads below *revision* while they may be cached."""
+        now_s = self._now_s()
+        if revision > self._compacted or now_s >= self._compacted_ends_s:
+            self._compacted, self._compacted_ends_s = revision, now_s + AGE_S_MAX
 
     def clear(self) -> None:
         """Remove all entries, as when permissions have changed."""
-        self.rules += 1  # responses to reads in flight are not cached
+        self._clears_count += 1  # responses to reads in flight are not cached
         self._drop_all(list(self._entries))
 
     def forget_store(self) -> None:

@@ -151,8 +151,12 @@ def test_cached_reads_respect_permissions(tmp_path: Path, make_server: MakeServe
     server = make_server(real_etcd(), SHORT_TIMEOUTS)
     with proxying(actcd_proxy(), tmp_path / "proxy", [server]) as proxy, connect(proxy.endpoint) as stubs:
         put(stubs, b"k", b"1")
-        assert [serializable(stubs, b"k") for _ in range(3)] == [[b"1"]] * 3
-        assert proxy.metric("etcd_grpc_proxy_cache_hits_total") == 2
+
+        def has_hits():
+            assert serializable(stubs, b"k") == [b"1"]
+            return proxy.metric("etcd_grpc_proxy_cache_hits_total") > 0
+
+        wait_for(has_hits, 30, "a read is answered from the cache")
         assert proxy.metric("etcd_grpc_proxy_cache_keys_total") == 1
         put(stubs, b"k", b"2")
         assert serializable(stubs, b"k") == [b"2"]

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from actcd.core.errors import Compacted
 from actcd.proto.rpc_pb2 import RangeRequest
-from actcd.proxy.grpcproxy.cache import LATE_APPLY_S, WRITES_REMEMBERED, RangeCache, overlap
+from actcd.proxy.grpcproxy.cache import AGE_S_MAX, LATE_APPLY_S, WRITES_REMEMBERED, RangeCache, overlap
 
 
 def request(key: bytes = b"k", end: bytes = b"", **more: int | bool) -> RangeRequest:
@@ -28,7 +28,7 @@ def filled(*requests: RangeRequest, cache: RangeCache | None = None) -> RangeCac
     """Return a cache with a response to each of *requests*, all read at revision 5."""
     cache = RangeCache(Clock()) if cache is None else cache
     for each in requests:
-        cache.add(each, b"answer", 5, cache.rules)
+        cache.add(each, b"answer", 5, cache.begin())
     return cache
 
 
@@ -36,7 +36,7 @@ def test_a_new_connection_drops_the_entries_the_reads_in_flight_and_the_compacti
     """The store may have gone back."""
     cache = filled(request(), request(revision=5))
     cache.compact(4)
-    began = cache.rules
+    began = cache.begin()
     cache.forget_store()
     cache.add(request(), b"late", 5, began)
     assert [cache.find(request(revision=each)) for each in (0, 3, 5)] == [None] * 3
@@ -75,13 +75,13 @@ def test_an_answer_older_than_an_acknowledged_write_is_not_kept() -> None:
     cache.written(b"k", b"", 7)
     assert cache.find(request()) is None
     for key, revision, kept in ((b"k", 6, False), (b"other", 6, True), (b"k", 7, True)):
-        cache.add(request(key), b"%d" % revision, revision, cache.rules)
+        cache.add(request(key), b"%d" % revision, revision, cache.begin())
         assert cache.find(request(key)) == (b"%d" % revision if kept else None)
     for _ in range(WRITES_REMEMBERED):
         cache.written(b"x", b"", 8)
-    cache.add(request(b"third"), b"may lack a write that is forgotten", 6, cache.rules)
+    cache.add(request(b"third"), b"may lack a write that is forgotten", 6, cache.begin())
     assert cache.find(request(b"third")) is None
-    cache.add(request(b"third"), b"new", 7, cache.rules)
+    cache.add(request(b"third"), b"new", 7, cache.begin())
     assert cache.find(request(b"third")) == b"new"
 
 
@@ -108,14 +108,14 @@ def test_compacted_revisions_are_refused() -> None:
     cache.compact(5)
     with pytest.raises(Compacted):
         cache.find(request(revision=4))
-    cache.add(request(revision=5), b"x", 9, cache.rules)
+    cache.add(request(revision=5), b"x", 9, cache.begin())
     assert len(cache) == 0
 
 
 def test_clearing_also_drops_responses_in_flight() -> None:
     """After a change of permissions, no earlier response may be returned."""
     cache = filled(request())
-    rules = cache.rules
+    rules = cache.begin()
     cache.clear()
     cache.add(request(), b"late", 9, rules)
     assert (len(cache), cache.find(request())) == (0, None)
@@ -129,7 +129,7 @@ def test_the_least_used_leave_first() -> None:
     assert [cache.find(request(key)) is not None for key in (b"a", b"b", b"c")] == [True, False, True]
     small = RangeCache(Clock(), bytes_max=10)
     for key, size_bytes in ((b"a", 6), (b"b", 6), (b"c", 11)):
-        small.add(request(key), bytes(size_bytes), 1, 0)
+        small.add(request(key), bytes(size_bytes), 1, small.begin())
     assert [small.find(request(key)) is not None for key in (b"a", b"b", b"c")] == [False, True, False]
 
 
@@ -150,9 +150,33 @@ def test_ranges_overlap_if_a_key_lies_in_both(key: bytes, end: bytes, other: byt
 
 def test_long_keys_are_not_kept():
     cache, key = RangeCache(lambda: 0.0), b"k" * 1_000_000
-    cache.add(RangeRequest(key=key), b"answer", 1, cache.rules)
+    cache.add(RangeRequest(key=key), b"answer", 1, cache.begin())
     assert not len(cache)
     cache.written(key, b"", 5)
     assert all(len(write.key) < 10 for write in cache._writes)
-    cache.add(RangeRequest(key=b"k", range_end=b"l"), b"older than the write", 4, cache.rules)
+    cache.add(RangeRequest(key=b"k", range_end=b"l"), b"older than the write", 4, cache.begin())
     assert not len(cache)
+
+
+@pytest.mark.parametrize("revision", [0, 4])
+def test_an_entry_ends_a_fixed_time_after_its_request_was_sent(revision) -> None:
+    """Neither a slow response nor hits prolong it."""
+    clock = Clock()
+    cache = RangeCache(clock)
+    reading = cache.begin()
+    clock.now_s += AGE_S_MAX - 0.5
+    cache.add(request(revision=revision), b"answer", 5, reading)
+    assert cache.find(request(revision=revision)) == b"answer"
+    clock.now_s += 0.5
+    assert (cache.find(request(revision=revision)), len(cache)) == (None, 0)
+
+
+def test_a_compaction_is_left_to_the_members_once_the_older_entries_have_ended() -> None:
+    clock = Clock()
+    cache = filled(request(revision=3), cache=RangeCache(clock))
+    cache.compact(4)
+    clock.now_s += AGE_S_MAX - 0.5
+    with pytest.raises(Compacted):
+        cache.find(request(revision=3))
+    clock.now_s += 0.5
+    assert cache.find(request(revision=3)) is None
