@@ -121,6 +121,7 @@ class Next(Enum):
 
 
 _PREFIX: Final = "etcdserver: "
+LEARNER: Final = "etcdserver: rpc not supported for learner"
 
 _BY_TEXT: Final[dict[str, type[EtcdError]]] = {
     "mvcc: required revision has been compacted": Compacted,
@@ -163,6 +164,10 @@ _MAY_PASS: Final = frozenset((1, 4, 13, 14))
 """CANCELLED, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE: failures of the server, or of a proxy in front of it."""
 _INTERRUPTED: Final = frozenset(("context canceled", "context deadline exceeded", "raft: stopped"))
 """Errors of Go's libraries that etcd passes on with the code UNKNOWN."""
+
+LEARNERS_MAX: Final = 10
+"""Successive connections to learners after which a call fails, because no voter can be reached at its endpoints.
+One for each endpoint would not do: a load balancer may send the next connection to a voter."""
 
 PAUSE_S: Final = 0.05
 PAUSE_S_MAX: Final = 1.0
@@ -233,4 +238,12 @@ def error_of(outcome: Outcome, about: str, *, repeatable: bool) -> EtcdError:
         text += "; this is no client port of etcd, perhaps its peer port"
     error = kind(f"{about}: {text}")
     error.code, error.server_text = outcome.code, outcome.message
+    return error
+
+
+def lasting_refusal(outcome: Outcome, about: str) -> Unavailable:
+    """Return the error of a call that only learners have answered."""
+    text = outcome.message.removeprefix(_PREFIX)
+    error = Unavailable(f"{about}: {text}; use the endpoint of a voting member, or promote this one")
+    error.code, error.server_text, error.may_pass = outcome.code, outcome.message, False
     return error

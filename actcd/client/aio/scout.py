@@ -8,9 +8,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from actcd.client.errors import Closed
 from actcd.client.leaderless import GAP_S_MAX, STAY_S_MAX
-from actcd.client.outcome import WireError
 
 if TYPE_CHECKING:
     from actcd.client.aio.route import Route
@@ -42,7 +40,7 @@ class Scout:
         timeout_s = min(settings.connect_timeout_s or STAY_S_MAX, STAY_S_MAX)  # close() waits for an attempt
         while routes and not closing.count:
             route = routes.pop(0)
-            with suppress(WireError, OSError, ValueError, Closed):
+            with suppress(Exception):  # also from the program's hook
                 await route.look_up(timeout_s, closing)
                 await self._offer(await route.connect(timeout_s), closing)
                 return

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from weakref import ref
 
 from actcd.client.blocking.caller import Caller
+from actcd.client.endpoints import Candidates
 from actcd.client.errors import Closed, EtcdError
 from actcd.client.forks import note_fork
 from actcd.client.log import report
@@ -85,11 +86,12 @@ def listed(caller: Caller, timeout_s: Duration | None) -> list[Endpoint]:
 
 
 @contextmanager
-def only_at(caller: Caller, endpoint: Endpoint) -> Iterator[Caller]:
+def only_at(caller: Caller, endpoint: Endpoint, *, in_any_cluster: bool = False) -> Iterator[Caller]:
     """Yield a caller with the same settings that uses only *endpoint*."""
     if caller.closing.count:
         raise Closed("the client is closed")
-    alone = Caller(caller.settings._replace(endpoints=[endpoint], srv_domain=""), caller.login)
+    candidates = Candidates([endpoint], None if in_any_cluster else caller.candidates.cluster)
+    alone = Caller(caller.settings._replace(endpoints=[endpoint], srv_domain=""), caller.login, candidates)
     try:
         yield alone
     finally:
@@ -97,11 +99,11 @@ def only_at(caller: Caller, endpoint: Endpoint) -> Iterator[Caller]:
 
 
 def statuses(caller: Caller, timeout_s: Duration | None) -> list[MemberStatus]:
-    """Ask the member at each endpoint for its status."""
+    """Ask the member at each endpoint for its status, also a member of another cluster."""
     found = []
     for endpoint in listed(caller, timeout_s):
         try:
-            with only_at(caller, endpoint) as alone:
+            with only_at(caller, endpoint, in_any_cluster=True) as alone:
                 answer = alone.call(STATUS, rpc.StatusRequest(), timeout_s=timeout_s)
             found.append(status_of(str(endpoint), answer))
         except EtcdError as error:

@@ -5,9 +5,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from actcd.client.blocking.identity import admit, cluster_id_at
+from actcd.client.blocking.line import Line
 from actcd.client.drivers.blocking import Channel, connect_any, now, wait_for_lookup
 from actcd.client.errors import Closed
-from actcd.net.dialing import has_several_hosts, look_up
+from actcd.client.kept_cluster import Place
+from actcd.net.dialing import has_several_hosts, look_up, tie
 
 if TYPE_CHECKING:
     from actcd.client.drivers.blocking import Signal
@@ -32,6 +35,9 @@ class Route:
         self.attempts_count = 0
         self.lookup_failure = ""
         """Why the addresses are those of an earlier lookup."""
+        self._lookup: Lookup[list[Address]] | None = None
+        self._members: list[Address] = []
+        """All addresses, if they are those of several members."""
         self._candidates = candidates
         self._settings = settings
 
@@ -39,26 +45,43 @@ class Route:
     def has_several_members(self) -> bool:
         return has_several_hosts(self.untried)
 
-    def look_up(self, timeout_s: float, closing: Signal, patience_s: float = 0.0) -> None:
+    def look_up(self, timeout_s: float, closing: Signal) -> None:
         """Find the addresses, unless some are left, or a proxy finds them.  Raises OSError, ValueError and Closed."""
         host, port = self.endpoint.host, self.endpoint.port
         if self.untried or port is None or self._settings.proxies.for_host(host, port, secure=True):
             return
         with look_up(host, port) as lookup:
-            found = result_of(lookup, timeout_s, closing, patience_s)
+            found = result_of(lookup, timeout_s, closing)
         self.untried = self._candidates.addresses_in_order(self.endpoint, found)
-        self.lookup_failure = lookup.failure
+        self._lookup, self.lookup_failure = lookup, lookup.failure
+        self._members = found if has_several_hosts(found) else []
 
     def connect(self, timeout_s: float) -> Channel:
-        """Connect to the next address that accepts; raises WireError, OSError and ValueError."""
+        """Connect to the next address that accepts, and check its cluster; raises WireError, OSError and ValueError."""
+        channel = self._open(timeout_s)
+        cluster, place = self._candidates.cluster, Place(self.endpoint.as_listed, self.endpoint.address, self._members)
+        has_choice = len(self._candidates.all) > 1 or bool(self._members)
+        if self._settings.keeps_cluster and (has_choice or cluster.could_refuse(place)):
+            try:
+                cluster_id = cluster_id_at(Line(channel, self._settings, None), now() + timeout_s)
+                admit(cluster, channel, cluster_id, place)
+            except BaseException:
+                channel.close()
+                raise
+        else:
+            cluster.assume(channel)
+        return channel
+
+    def _open(self, timeout_s: float) -> Channel:
         settings, plug = self._settings, None
         addresses, self.untried = self.untried, []
         self.attempts_count += 1
         context = settings.context(self.endpoint)
         deadline_s = now() + timeout_s
-        if addresses:
+        if addresses and self._lookup is not None:
             self.endpoint = self.endpoint._replace(address=addresses[0])  # in case it uses up the time
             plug, address = connect_any(addresses, timeout_s)
+            tie(self._lookup, plug)
             self.endpoint = self.endpoint._replace(address=address)
             if has_several_hosts(addresses):
                 self.untried = addresses[addresses.index(address) + 1 :]
@@ -66,12 +89,9 @@ class Route:
         return Channel.connect(self.endpoint, context, settings.limits, left_s, settings.proxies, plug)
 
 
-def result_of(lookup: Lookup[T], timeout_s: float, closing: Signal, patience_s: float) -> T:
-    """Return the result of *lookup* within *timeout_s*; raises its error, TimeoutError and Closed.
-
-    Its last answer is not used before *patience_s*, unless the lookup fails.
-    """
-    deadline_s = now() + max(lookup.wait_limit_s(timeout_s), patience_s)
+def result_of(lookup: Lookup[T], timeout_s: float, closing: Signal) -> T:
+    """Return the result of *lookup* within *timeout_s*; raises its error, TimeoutError and Closed."""
+    deadline_s = now() + lookup.wait_limit_s(timeout_s)
     while not lookup.is_over and (left_s := deadline_s - now()) > 0:
         if closing.count:
             raise Closed("the client is closed")

@@ -97,17 +97,34 @@ def test_a_client_follows_the_answers_of_a_slow_name_server(member, make_client,
     assert client.revision()
 
 
-def test_a_new_client_waits_for_a_slow_name_server(member, make_client, names, monkeypatch):
+def test_a_new_client_waits_for_a_slow_name_server(member, make_client, names):
     """The addresses that an earlier client has found may be those of a replaced cluster."""
-    monkeypatch.setattr("actcd.net.lookups.PATIENCE_S", 0)
     with closing(Relay(member)) as former:
         names.publish(NAME, former.endpoint)
         assert make_client(NAME, timeout=WAIT_S).revision()
         names.publish(NAME, member.endpoint)
-        names.answer(delay_s=0.2)
+        names.answer(delay_s=0.7)
         client = make_client(NAME, timeout=WAIT_S, connect_timeout=WAIT_S)
         assert client.revision()
         assert client._caller._present.channel.endpoint.address[4][1] == member.client_port
+
+
+def test_a_connection_to_a_last_address_ends_when_the_name_server_is_back(member, make_client, names, monkeypatch):
+    monkeypatch.setattr("actcd.net.lookups.CONFIRM_S", 0.05)
+    with closing(Relay(member)) as former:
+        names.publish(NAME, former.endpoint)
+        assert make_client(NAME, timeout=WAIT_S).revision()
+        names.fail()
+        client = make_client(NAME, timeout=WAIT_S)
+        assert client.revision()
+        names.publish(NAME, member.endpoint)
+        names.answer()
+
+        def has_moved():
+            client.revision()
+            return client._caller._present.channel.endpoint.address[4][1] == member.client_port
+
+        wait_for(has_moved, WAIT_S, "the client uses the new address")
 
 
 def test_several_addresses_leave_a_short_timeout_to_a_distant_host(member, make_client, names):

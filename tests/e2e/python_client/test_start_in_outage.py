@@ -9,7 +9,7 @@ import pytest
 
 from actcd.client import AsyncClient, Closed, PermissionDenied
 from actcd.client.leaderless import NO_LEADER
-from actcd.testing import Node
+from actcd.testing import Cluster, Node
 from tests.e2e.harness import actcd, wait_for
 from tests.e2e.python_client.balancers import Relay
 from tests.e2e.python_client.troubles import Stage
@@ -103,10 +103,11 @@ def test_in_a_long_outage_calls_keep_their_connection_while_another_member_is_si
 
 @pytest.mark.parametrize("is_balanced", [False, True])
 def test_in_a_long_outage_calls_still_find_a_member_with_a_leader(is_balanced, long_outage, make_client):
-    with Node() as lonely, Node(data={"a": "b"}) as healthy, closing(Relay(lonely)) as relay:
+    with Cluster(2, data={"a": "b"}) as cluster, closing(Relay(cluster.nodes[0])) as relay:
+        lonely, healthy = cluster.nodes
         others = [] if is_balanced else [healthy.endpoint]
         client = make_client([relay.endpoint, *others], ordered=True, timeout=40)
-        assert client.get("a") is None
+        assert client.get("a")
         relay.target = healthy if is_balanced else lonely
         with lonely.refuse("Range", "UNAVAILABLE", message=NO_LEADER):
             assert client.get("a").text == "b"

@@ -27,6 +27,7 @@ def attempts(monkeypatch):
         raise MismatchError("wrong certificate")
 
     monkeypatch.setattr(route, "connect_any", connect_any)
+    monkeypatch.setattr(route, "tie", lambda *_: None)
     monkeypatch.setattr(route, "Channel", SimpleNamespace(connect=greet))
     monkeypatch.setattr(caller, "now", lambda: 0.0)
     monkeypatch.setattr(caller, "pause_after", lambda _: 1000)  # one round for each call

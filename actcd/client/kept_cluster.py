@@ -1,0 +1,93 @@
+"""The one cluster that a client or the gRPC proxy uses, and the decision whether a connection has reached it.  Pure.
+
+The first cluster id is kept.  An endpoint with another id is refused, unless its own id has changed since it was used:
+then it was restored in place, and its new id is kept.  Related ids, which a recovery gives, count as equal.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
+from weakref import WeakKeyDictionary
+
+from actcd.client.outcome import MismatchError
+from actcd.core.membership.succession import are_related
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Hashable
+
+C = TypeVar("C")
+
+
+class OtherClusterError(MismatchError):
+    """A connection has reached another cluster than the kept one."""
+
+
+class Place(NamedTuple):
+    """The other end of a connection."""
+
+    endpoint: Hashable
+    address: Hashable = None
+    addresses: Collection[Hashable] = ()
+    """The present addresses of the endpoint, if its name stands for several members."""
+
+
+class KeptCluster(Generic[C]):
+    """The kept id, and the connections that have it.  Each field changes in one operation, so threads need no lock."""
+
+    def __init__(self) -> None:
+        self.id = 0
+        """0 before the first response."""
+        self._ids: dict[Hashable, dict[Hashable, int]] = {}
+        """For each endpoint, the last admitted id of each address; under None, that of any address."""
+        self._connections: WeakKeyDictionary[C, int] = WeakKeyDictionary()
+        self.unidentified: WeakKeyDictionary[C, Place] = WeakKeyDictionary()
+        """The connections that were admitted without an id."""
+
+    def could_refuse(self, place: Place) -> bool:
+        """Whether some cluster id at *place* would be refused."""
+        return bool(self.id) and not are_related(self._former_id(place), self.id)
+
+    def assume(self, connection: C) -> None:
+        """Count an unchecked *connection* as one to the kept cluster, so that it ends with the others."""
+        if self.id:
+            self._connections[connection] = self.id
+
+    def admit(self, connection: C, cluster_id: int, place: Place) -> list[C]:
+        """Record the *cluster_id* of *connection*; raises OtherClusterError.  0 is unknown, and always admitted.
+
+        Return the connections that have to end, because a restored cluster has replaced theirs.
+        """
+        if not cluster_id:
+            self.unidentified[connection] = place
+            return []
+        self.unidentified.pop(connection, None)
+        self.id = self.id or cluster_id
+        if not are_related(cluster_id, self.id):
+            former_id = self._former_id(place)
+            if not former_id or are_related(cluster_id, former_id):
+                raise OtherClusterError(f"it belongs to another cluster: its id is {cluster_id:x}, not {self.id:x}")
+        self.id = self._connections[connection] = cluster_id
+        self._ids[place.endpoint] = {**self._listed_ids(place), place.address: cluster_id, None: cluster_id}
+        return self._take_replaced()
+
+    def _former_id(self, place: Place) -> int:
+        """Return the last admitted id of *place*, or 0.
+
+        The addresses of a name count as separate endpoints, until all used ones are gone, as when pods are replaced.
+        """
+        if listed_ids := self._listed_ids(place):
+            return listed_ids.get(place.address, 0)
+        return self._ids.get(place.endpoint, {}).get(None, 0)
+
+    def _listed_ids(self, place: Place) -> dict[Hashable, int]:
+        ids = self._ids.get(place.endpoint, {})
+        return {address: ids[address] for address in place.addresses if address in ids}
+
+    def _take_replaced(self) -> list[C]:
+        replaced = []
+        for reference in self._connections.keyrefs():
+            connection = reference()
+            if connection is not None and not are_related(self._connections.get(connection, self.id), self.id):
+                self._connections.pop(connection, None)
+                replaced.append(connection)
+        return replaced
