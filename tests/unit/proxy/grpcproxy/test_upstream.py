@@ -11,9 +11,11 @@ import structlog
 
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
+from actcd.client.aio.identity import EMPTY_WATCH
 from actcd.client.endpoints import Endpoint
+from actcd.client.http2 import Connection
 from actcd.net.tls.context import ReloadingValue, TlsFiles
-from actcd.proto.rpc_pb2 import Member, MemberListResponse
+from actcd.proto.rpc_pb2 import Member, MemberListResponse, WatchResponse
 from actcd.proxy.grpcproxy.settings import Upstream
 from actcd.proxy.grpcproxy.upstream.actor import LEAVING_S, UpstreamActor
 from actcd.proxy.grpcproxy.upstream.credentials import upstream_tls
@@ -57,17 +59,27 @@ class Channels:
 
 
 class Channel:
-    """A channel that is always connected, and never begins a call."""
+    """A channel that is always connected, and answers only the request for its cluster id."""
 
     endpoint = Endpoint("localhost", 1, tls=False)
     is_usable = True
+    peer_address = "127.0.0.1"
 
     def __init__(self, endpoint: str, channels: Channels) -> None:
         self._endpoint = endpoint
         self._channels = channels
+        self.http2 = Connection()
 
-    async def start(self, *_: Any, **_options: Any) -> None:
-        await asyncio.Event().wait()
+    async def start(self, block: bytes, message: bytes, *, last: bool) -> Any:
+        if message != EMPTY_WATCH.SerializeToString():
+            await asyncio.Event().wait()
+        return self.http2.start(block, message, last=last)
+
+    async def receive(self, *_: Any) -> bytes:
+        return WatchResponse(header={"cluster_id": 1}).SerializeToString()
+
+    async def cancel(self, call: Any) -> None:
+        self.http2.cancel(call)
 
     async def wait_until_unusable(self) -> None:
         await asyncio.Event().wait()
