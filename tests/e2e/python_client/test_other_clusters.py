@@ -75,8 +75,11 @@ def name_at(client):
 def test_calls_locks_and_watches_pass_an_endpoint_of_another_cluster(clusters, relays, connect):
     (ours, other), before = clusters, revision_of(clusters[1])
     client = connect([relays[0].endpoint, other.endpoint, ours.endpoint])
+    writer = connect(client.endpoints)
+    assert name_at(writer) == "ours"
     with client.lease(WAIT_S) as lease, client.watch("passed") as watch:
         relays[0].close()
+        wait_for(lambda: succeeds(partial(writer.put, "first", 1)), WAIT_S, "a write succeeds")
         assert name_at(client) == "ours"
         with client.lock("lock"):
             client.put("passed", 1, lease=lease)
