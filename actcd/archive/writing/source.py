@@ -77,7 +77,8 @@ class ClientSource:
 
     def __init__(self, settings: Settings) -> None:
         login = Login()
-        self._calls, self._streams = Caller(settings, login), Caller(settings, login)
+        self._calls = Caller(settings, login)
+        self._streams = Caller(settings, login, self._calls.candidates)  # in the same cluster
 
     def call(self, method: Method, request: Message, timeout_s: float | None = None) -> Any:
         """Return the response to *request*."""
