@@ -227,6 +227,8 @@ def test_a_start_loads_only_the_client() -> None:
         "actcd.net.keep_alive",
         "actcd.net.undelivered",
         "actcd.core",
+        "actcd.core.membership",
+        "actcd.core.membership.succession",
         "actcd.core.printable",
         "actcd.core.sizes",
         "actcd.net",
