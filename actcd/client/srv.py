@@ -9,6 +9,8 @@ from actcd.net import dns_srv
 from actcd.net.lookups import Lookup
 
 if TYPE_CHECKING:
+    from socket import socket
+
     from actcd.client.endpoints import Endpoint
     from actcd.client.settings import Settings
 
@@ -16,6 +18,16 @@ if TYPE_CHECKING:
 def look_up(settings: Settings) -> Lookup[tuple[dns_srv.SrvEndpoint, ...]]:
     """Begin the lookup of the records, whose result() raises LookupFailed."""
     return Lookup(dns_srv.find_clients, settings.srv_domain, settings.srv_name, dns_srv.lookup_srv)
+
+
+def tie(lookup: Lookup[tuple[dns_srv.SrvEndpoint, ...]], endpoint: Endpoint, connection: socket) -> None:
+    """End *connection* if *lookup* has given its last records, and a late answer lacks *endpoint*."""
+
+    def is_listed(records: tuple[dns_srv.SrvEndpoint, ...]) -> bool:
+        listed = (read_endpoint(record.url) for record in records)
+        return any((each.host, each.port) == (endpoint.host, endpoint.port) for each in listed)
+
+    lookup.tie(connection, is_listed)
 
 
 def endpoints_in(records: tuple[dns_srv.SrvEndpoint, ...], settings: Settings) -> list[Endpoint]:

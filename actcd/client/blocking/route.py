@@ -82,6 +82,8 @@ class Route:
             self.endpoint = self.endpoint._replace(address=addresses[0])  # in case it uses up the time
             plug, address = connect_any(addresses, timeout_s)
             tie(self._lookup, plug)
+            if (tie_to_records := self._candidates.tie) is not None:
+                tie_to_records(self.endpoint, plug)
             self.endpoint = self.endpoint._replace(address=address)
             if has_several_hosts(addresses):
                 self.untried = addresses[addresses.index(address) + 1 :]

@@ -178,6 +178,34 @@ def test_srv_lookups_count_towards_the_timeout(member, make_client, monkeypatch)
     assert client.revision()
 
 
+@pytest.mark.parametrize("has_moved", [True, False])
+def test_a_connection_by_last_srv_records_ends_if_an_answer_lacks_them(member, make_client, monkeypatch, has_moved):
+    ports, answered = [], threading.Event()
+
+    def lookup(service, _domain):
+        if not ports:
+            raise socket.gaierror(socket.EAI_AGAIN, "try again")
+        answered.set()
+        return [Srv("127.0.0.1", ports[0])] if service == "etcd-client" else []
+
+    monkeypatch.setattr("actcd.net.dns_srv.lookup_srv", lookup)
+    monkeypatch.setattr("actcd.net.lookups.CONFIRM_S", 0.05)
+    with closing(Relay(member)) as former:
+        former_port = read_endpoint(former.endpoint).port
+        ports.append(former_port)
+        assert make_client(discovery_srv="example.test", timeout=WAIT_S).revision()
+        ports.clear()
+        client = make_client(discovery_srv="example.test", timeout=WAIT_S)
+        assert client.revision()
+        channel = client._caller._present.channel
+        answered.clear()
+        ports.append(member.client_port if has_moved else former_port)
+        wait_for(lambda: answered.is_set() and not lookup_threads(), WAIT_S, "the late answer")
+        assert client.revision()
+        present = client._caller._present.channel
+        assert (present.endpoint.port, present is channel) == (ports[0], not has_moved)
+
+
 def test_close_does_not_wait_for_a_lookup(make_client, names):
     names.fall_silent()
     client = make_client(NAME, timeout=None, connect_timeout=None)
