@@ -9,6 +9,8 @@ HANGS_AFTER_S: Final = 60.0
 """The time for one call of an extension's method, unless the extension has asked for more."""
 ERRORS_FOR_S: Final = 60.0
 """Work that has only failed for this long makes its extension failing. An election or a restart is shorter."""
+REQUESTS_MIN: Final = 5
+"""Fewer failed requests do not count, because a few malformed ones may be all that a quiet route gets."""
 REQUESTS_COUNT_FOR_S: Final = 600.0
 """A failed request is forgotten after this time, because no further request may come to show that the route works."""
 
@@ -32,6 +34,7 @@ class Fault(NamedTuple):
 class _Streak(NamedTuple):
     first_s: float
     last_s: float
+    failures_count: int
     is_request: bool
     fault: Fault
 
@@ -40,8 +43,10 @@ class _Streak(NamedTuple):
 
     def counts(self, now_s: float) -> bool:
         """Whether it has lasted. A job stays undone until it succeeds, but a route must keep failing."""
-        end_s = self.last_s if self.is_request else now_s
-        return end_s - self.first_s >= ERRORS_FOR_S and not self.is_forgotten(now_s)
+        if not self.is_request:
+            return now_s - self.first_s >= ERRORS_FOR_S
+        has_lasted = self.last_s - self.first_s >= ERRORS_FOR_S and self.failures_count >= REQUESTS_MIN
+        return has_lasted and not self.is_forgotten(now_s)
 
 
 class Failures:
@@ -52,8 +57,9 @@ class Failures:
 
     def note_failure(self, fault: Fault, now_s: float, *, is_request: bool) -> None:
         known = self._streaks.get(fault.handler)
-        first_s = now_s if known is None or known.is_forgotten(now_s) else known.first_s
-        self._streaks[fault.handler] = _Streak(first_s, now_s, is_request, fault)
+        if known is None or known.is_forgotten(now_s):
+            known = _Streak(now_s, now_s, 0, is_request, fault)
+        self._streaks[fault.handler] = _Streak(known.first_s, now_s, known.failures_count + 1, is_request, fault)
 
     def note_success(self, work: str) -> None:
         self._streaks.pop(work, None)

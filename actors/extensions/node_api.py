@@ -451,7 +451,8 @@ class NodeApi(Generic[O_co]):
                 if attempt(self, partial(report_failure, self, name, job), interval_s) is None:
                     self.health.note_success(name)
             finally:  # also after a crash, which the next instance would otherwise repeat at once
-                if not self.stopping.is_set():  # an interrupted run stays due
+                # An interrupted run stays due. Without a leader, the write would hold up the extension's other work.
+                if self.leader and not self.stopping.is_set():
                     attempt(self, period.begin, interval_s)
             self.later(interval_s, Job(run))
 

@@ -125,12 +125,13 @@ def test_a_job_that_has_crashed_counts_in_the_next_instance_until_its_entry_chan
 @pytest.mark.parametrize(
     ("failed_s", "now_s", "counts"),
     [
-        ([0], ERRORS_FOR_S, False),
-        ([0, ERRORS_FOR_S - 1], 2 * ERRORS_FOR_S, False),
-        ([0, ERRORS_FOR_S], ERRORS_FOR_S, True),
-        ([0, ERRORS_FOR_S], ERRORS_FOR_S + REQUESTS_COUNT_FOR_S - 1, True),
-        ([0, ERRORS_FOR_S], ERRORS_FOR_S + REQUESTS_COUNT_FOR_S, False),
-        ([0, REQUESTS_COUNT_FOR_S], REQUESTS_COUNT_FOR_S, False),
+        ([0] * 5, ERRORS_FOR_S, False),
+        ([0] * 4 + [ERRORS_FOR_S - 1], 2 * ERRORS_FOR_S, False),
+        ([0] * 3 + [ERRORS_FOR_S], ERRORS_FOR_S, False),
+        ([0] * 4 + [ERRORS_FOR_S], ERRORS_FOR_S, True),
+        ([0] * 4 + [ERRORS_FOR_S], ERRORS_FOR_S + REQUESTS_COUNT_FOR_S - 1, True),
+        ([0] * 4 + [ERRORS_FOR_S], ERRORS_FOR_S + REQUESTS_COUNT_FOR_S, False),
+        ([0] * 4 + [REQUESTS_COUNT_FOR_S], REQUESTS_COUNT_FOR_S, False),
     ],
 )
 def test_a_route_counts_only_while_its_requests_keep_failing(failed_s, now_s, counts):

@@ -4,9 +4,10 @@ import json
 import threading
 from urllib.request import Request, urlopen
 
+import pykka
 import pytest
 
-from actcd.client import InvalidRequest
+from actcd.client import InvalidRequest, PermissionDenied, Unavailable
 from actcd.extension import Refused, guard, page
 from actcd.testing import ExtensionError, Node
 from tests.e2e.extensions.helpers import WAIT_S, Puppet, ask, entry, logged
@@ -24,6 +25,15 @@ class Divider(Puppet):
     def check(self, write):
         if 1 / int(write.value) < 0:
             raise Refused("negative")
+
+
+class Dependent(Puppet):
+    error = None
+
+    @page("/ask", method="POST")
+    @guard("divisor")
+    def check(self, _request):
+        raise self.error
 
 
 class Late(Puppet):
@@ -57,7 +67,8 @@ def put(node, value, key="divisor"):
 )
 def test_a_route_or_guard_that_raises_at_each_request_is_failing_until_it_answers(handler, send):
     with Node(extensions=[entry(Divider, guard={"timeout": "60s"})]) as node:
-        send(node, "0")
+        for _ in range(4):
+            send(node, "0")
         node.advance("61s")
         assert failing(node) == []
         send(node, "0")
@@ -67,6 +78,17 @@ def test_a_route_or_guard_that_raises_at_each_request_is_failing_until_it_answer
         assert failing(node) == []
         with pytest.raises(ExtensionError):
             node.check_extensions()
+
+
+@pytest.mark.parametrize("is_guard", [False, True])
+@pytest.mark.parametrize("error", [pykka.ActorDeadError, pykka.Timeout, Unavailable, PermissionDenied])
+def test_a_worker_or_store_that_is_down_counts_and_a_callers_lack_of_permission_does_not(error, is_guard):
+    with Node(extensions=[entry(Dependent, guard={"timeout": "60s"})]) as node:
+        Dependent.at(node).error = error("down")
+        for _ in range(5):
+            node.advance("16s")
+            put(node, "") if is_guard else ask(node, "/ask", "POST", "")
+        assert failing(node) == (["Dependent"] if is_guard or error is not PermissionDenied else [])
 
 
 def test_a_guard_that_always_misses_its_timeout_is_failing():

@@ -9,7 +9,7 @@ from actcd.actors.extensions.periods import UNSTORED_S_MAX, time_left_s
 from actcd.extension import ExtensionActor
 from actcd.services.extension_routes import CURSORS
 from actcd.testing import Cluster, ExtensionError, Node
-from tests.e2e.extensions.helpers import WAIT_S, entry
+from tests.e2e.extensions.helpers import WAIT_S, entry, logged
 from tests.e2e.harness import wait_for
 
 pytestmark = pytest.mark.e2e
@@ -35,6 +35,15 @@ class Twins(Hourly):
     def setup(self):
         self.node.every(3600, partial(self.count, "hourly"))
         self.node.every(7200, partial(self.count, "rare"))
+
+
+class Local(ExtensionActor):
+    def setup(self):
+        self.runs = []
+        self.node.every(65, lambda: self.runs.append(None))
+
+    def on_receive(self, _message):
+        return len(self.runs)
 
 
 class Crashing(Hourly):
@@ -68,6 +77,16 @@ def test_the_next_leader_goes_on_with_the_period():
         assert runs(second) == 0
         cluster.advance("90s")
         assert runs(second) == 1
+
+
+def test_a_job_stores_no_period_while_there_is_no_leader():
+    with Cluster(2, extensions=[entry(Local)]) as cluster:
+        first, second = cluster.nodes
+        wait_for(lambda: first.client.count(prefix=CURSORS) == 2, WAIT_S, "the periods have begun")
+        second.kill()
+        cluster.advance("70s")
+        assert first.extension("Local").ask("the number of runs", timeout=WAIT_S) == 1
+        assert logged(first, "extension-attempt-failed") == []
 
 
 def test_a_crash_does_not_repeat_the_job_before_its_next_period():
