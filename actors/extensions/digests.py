@@ -18,14 +18,17 @@ from actcd.core.secret import without_secrets
 from actcd.inputs.kinds import PATHS, Input
 
 if TYPE_CHECKING:
-    from collections.abc import Container
+    from collections.abc import Container, Iterable
     from types import ModuleType
 
     from actcd.config.extensions import ExtensionEntry
 
 DIGITS: Final = 4
 """Hexadecimal digits of a digest. So few that, for a secret with an unusual name, one guess in 65,536 would fit."""
-SECRET_NAME: Final = re.compile(r"(?i)pass|pwd|secret|token|key|credential|auth|dsn|(\b|_)pin(\b|_)")
+SECRET_NAME: Final = re.compile(
+    r"(?i)password|passwd|passphrase|secret|token|credential|authorization"
+    r"|(api|access|private|signing|license)[-_]?key|(\b|_)(auth|dsn|pass|pin|pwd)(\b|_)"
+)
 URL_QUERY: Final = re.compile(r"(://[^?\s]*)\?\S*")
 UNCOMPARED_KINDS: Final = (*PATHS, Input.PLACE, Input.PASSWORD)
 RELEASED_PACKAGES: Final = frozenset(("actcd", "pykka", *sys.stdlib_module_names))
@@ -35,10 +38,13 @@ _sources: Final[WeakKeyDictionary[ModuleType, str]] = WeakKeyDictionary()
 """The digest of each module's file from when an entry first used it. The file may have been replaced since."""
 
 
-def digest_of(entry: ExtensionEntry, make: type, options: object) -> ExtensionDigest:
-    """Return the digests of *entry*, whose class is *make*, and which has given these *options*."""
+def digest_of(entry: ExtensionEntry, make: type, options: object, rules: Iterable[bytes] = ()) -> ExtensionDigest:
+    """Return the digests of *entry*, whose class is *make*, and which has given these *options*.
+
+    *rules* are the contents of the files that the options of a guard have read.
+    """
     given = {name.replace("-", "_") for name in entry.options}
-    described = (make.__module__, tuple(entry.guard), entry.requires_login, _fields(options, given))
+    described = (make.__module__, tuple(entry.guard), entry.requires_login, _fields(options, given), sorted(rules))
     names = dict.fromkeys((entry.actor.partition(":")[0], *(base.__module__ for base in make.__mro__)))
     own = (name for name in names if name.partition(".")[0] not in RELEASED_PACKAGES)
     sources = [_source_digest(sys.modules[name]) for name in own if name in sys.modules]
@@ -52,6 +58,7 @@ def _fields(options: Any, given: Container[str] | None = None) -> list[object]:
         each.name: getattr(options, each.name, None)
         for each in dataclasses.fields(options)
         if each.compare and each.repr and (given is None or each.name in given)
+        if getattr(options, each.name, None) != each.default
     }
     # An option such as `schema` has either a path or the content itself.
     return _items(

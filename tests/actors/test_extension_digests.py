@@ -30,6 +30,9 @@ class Shop(ExtensionActor):
         word: str = field(default="", repr=False)
         api_key: str = ""
         pin: int = 0
+        key: str = ""
+        key_prefix: str = ""
+        shipping_author: str = ""
         database: Database | None = None
         headers: dict[str, str] = field(default_factory=dict)
         tags: frozenset[str] = frozenset()
@@ -44,6 +47,10 @@ def digest(options, actor=f"{__name__}:Shop", **more):
     [
         ({"prefix": "/a/"}, {"prefix": "/b/"}, False),
         ({"wait-s": 2}, {}, False),
+        ({"wait-s": 1}, {}, True),
+        ({"key": "/a"}, {"key": "/b"}, False),
+        ({"key-prefix": "/a/"}, {"key-prefix": "/b/"}, False),
+        ({"shipping-author": "a"}, {"shipping-author": "b"}, False),
         ({"database": {"url": "pg://a/db"}}, {"database": {"url": "pg://b/db"}}, False),
         ({"headers": {"accept": "a"}}, {"headers": {"accept": "b"}}, False),
         ({"wait-s": 2, "tags": ["a", "b"]}, {"tags": ["b", "a"], "wait_s": "2.0"}, True),
@@ -73,6 +80,14 @@ def test_a_schema_in_the_entry_and_the_guards_policy_count():
         return digest({"prefix": "/a/", "schema": {"type": kind}}, "actcd.extensions.schemas:SchemaActor", **more)
 
     assert len({of("object"), of("array"), of("object", guard=GuardPolicy(report_only=True))}) == 3
+
+
+def test_the_content_of_a_schemas_file_counts_and_its_path_does_not(tmp_path):
+    def of(name, kind):
+        (tmp_path / name).write_text(f"type: {kind}")
+        return digest({"prefix": "/a/", "schema": str(tmp_path / name)}, "actcd.extensions.schemas:SchemaActor")
+
+    assert of("a.yaml", "object") == of("b.yaml", "object") != of("a.yaml", "array")
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.cli.cluster.asking import ask_cluster, own_certificates
 from actcd.cli.cluster.repair import REPAIRS
 from actcd.cli.cluster.settings import SHARED, config_of
-from actcd.cli.cluster.showing import status_json, status_text
+from actcd.cli.cluster.showing import failing_extensions, status_json, status_text
 from actcd.cli.tools.commands import (
     BadArguments,
     Command,
@@ -19,7 +19,7 @@ from actcd.cli.tools.commands import (
     write_out,
 )
 from actcd.cli.tools.offline import NotUsable
-from actcd.cli.tools.output import put_line
+from actcd.cli.tools.output import put_line, put_warnings
 from actcd.core.printable import printable
 from actcd.core.seats.status import why_not_stop
 from actcd.core.seats.survey import names
@@ -67,6 +67,7 @@ def _wait(given: Invocation) -> None:
             continue
         if not reason:
             put_line(f"{name} can be stopped." if name else "The cluster is complete.")
+            put_warnings(*map(printable, failing_extensions(found)))
             return
         if 0 < given[_TIMEOUT] <= time.monotonic() - began_s:
             raise NotUsable(f"timed out: {reason}")

@@ -51,7 +51,7 @@ def status_text(found: Status, own_certificates: Sequence[Expiry] = ()) -> str:
         lines.append(f"The extensions differ: {found.extension_difference}.")
     if found.extension_difference:
         lines.append(_EXTENSIONS_ADVICE)
-    lines += _failing_extensions(found)
+    lines += failing_extensions(found)
     lines += _expiring(found, own_certificates)
     return "\n".join([table(_COLUMNS, rows, left=(0, 1, 2, 3)), *map(printable, lines)])
 
@@ -64,7 +64,7 @@ def _summary(found: Status) -> Iterator[str]:
     yield f"Failure tolerance: {tolerance if found.tolerance >= 0 else 'none; there is no healthy majority'}."
     if found.incomplete:
         yield f"The cluster waits for {found.incomplete}."
-    elif not any(each.fault for each in found.backups) and not any(_failing_extensions(found)):
+    elif not any(each.fault for each in found.backups) and not any(failing_extensions(found)):
         yield "The cluster is complete, and waits for nothing."
     for each in found.backups:
         if each.fault:
@@ -73,7 +73,8 @@ def _summary(found: Status) -> Iterator[str]:
             yield f"The archive {each.url} is {each.lag_s} s behind{each.writer and f', and {each.writer} writes it'}."
 
 
-def _failing_extensions(found: Status) -> Iterator[str]:
+def failing_extensions(found: Status) -> Iterator[str]:
+    """Yield a sentence for each failing extension."""
     for seat in found.seats:
         for each in seat.answer.failing_extensions if isinstance(seat.answer, Report) else ():
             details = f"state: {each.state}, restarts: {each.restarts}"

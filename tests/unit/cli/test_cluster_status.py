@@ -81,3 +81,16 @@ def test_a_missing_extension_delays_the_wait_but_no_restart_and_an_earlier_relea
     found = status(scene.survey, None)
     assert (not found.incomplete, "Flags is missing on c" not in status_text(found)) == (is_complete, is_complete)
     assert [why_not_stop(name, found) for name in "abc"] == [""] * 3
+
+
+@pytest.mark.parametrize(
+    ("module_of_a", "failing_seats", "may_stop"),
+    [("new", "a", "a"), ("new", "", "abc"), ("old", "a", "abc"), ("new", "bc", "bc"), ("new", "abc", "abc")],
+)
+def test_a_version_that_fails_on_one_member_is_not_rolled_out_further(module_of_a, failing_seats, may_stop):
+    scene = Scene()
+    scene.change("a", extensions=(ExtensionDigest("Flags", "entry", module_of_a),))
+    scene.change("bc", extensions=(ExtensionDigest("Flags", "entry", "old"),))
+    scene.change(failing_seats, failing_extensions=(FailingExtension("Flags-2", "backing off", 1),))
+    found = status(scene.survey, None)
+    assert "".join(name for name in "abc" if not why_not_stop(name, found)) == may_stop
