@@ -53,13 +53,19 @@ def _fault(config: Config, path: str, *, makes_folder: bool) -> str:
         return f"{path} cannot be written"
     if is_folder(path):
         return f"{path} is a folder"
-    nearest = next((each for each in (Path(path), *Path(path).parents) if exists(each)), Path(path))
+    if standard_output_at(Path(path)) is not None:
+        return ""
+    if exists(path) and Path(path).is_socket():
+        return f"{path} is a socket"
+    if os.path.lexists(path) and not exists(path):  # a link, whose target gets no folder
+        path, makes_folder = os.path.realpath(path), False
+    nearest = next((each for each in (Path(path), *Path(path).parents) if os.path.lexists(each)), Path(path))
     if nearest != Path(path) and not is_folder(nearest):
         return f"{nearest} is not a folder"
     if not (makes_folder or is_folder(Path(path).parent)):
         return f"the folder of {path} does not exist"
     # check-config may run as another user or on another machine, where permissions say nothing about the member's.
     is_members_user = is_folder(config.member.data_dir) and os.access(config.member.data_dir, os.W_OK)
-    if is_members_user and standard_output_at(nearest) is None and not os.access(nearest, os.W_OK):
+    if is_members_user and not os.access(nearest, os.W_OK):
         return f"{path} cannot be written"
     return ""

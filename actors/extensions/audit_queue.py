@@ -48,6 +48,11 @@ class AuditQueue:
             self._calls_bytes = self._lost = 0
             dispatcher.tell(TrackedMessage(observed))
 
+    @property
+    def unsent_count(self) -> int:
+        """The number of calls of which only a further instance would learn."""
+        return len(self._calls) + self._lost
+
     def acknowledge(self) -> None:
         """Record that the extension has processed the last message."""
         self._in_transit = None

@@ -122,6 +122,9 @@ class InstanceKeeper:
                     self._take_for_instance(message, *self._instances[message.instance])
             case StopExtensions():
                 self._may_start = False
+                for extension in self.configured():
+                    if extension.instance is None:
+                        self._warn_of_lost_calls(extension)
                 self._remind(STOP_TIMEOUT_S, StopTimeout())
                 self._shutdown = Shutdown(list(self.extensions.values()), self._stop, self._remind, message.after)
                 self._shutdown.begin(STOP_TIMEOUT_S)
@@ -254,6 +257,7 @@ class InstanceKeeper:
         if wait_s is None:
             self._logger.info("stopped an extension", extension=extension.name)
             if self._shutdown is not None:
+                self._warn_of_lost_calls(extension)
                 self._shutdown.note_end(instance.number)
             self._reconcile()
         else:
@@ -262,6 +266,11 @@ class InstanceKeeper:
                 "an extension will be restarted", extension=extension.name, wait_s=wait_s, restarts=restarts
             )
             self._remind(wait_s, RestartExtension(extension.number, restarts))
+
+    def _warn_of_lost_calls(self, extension: Extension) -> None:
+        """At the member's stop, log the calls that a failing extension will never get."""
+        if extension.audit.lost_in_all and (lost_count := extension.audit.unsent_count):
+            self._logger.warning("calls are missing in the audit log", extension=extension.name, count=lost_count)
 
     def _cut_off(self, instance: Instance) -> None:
         """End all requests of an instance, in both directions, and drop its mailbox."""

@@ -85,4 +85,4 @@ groups:
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "The extension {{ $labels.extension }} of {{ $labels.instance }} does not do its work. The event extension-failing in the member's log names the cause."
+      summary: "The extension {{ $labels.extension }} of {{ $labels.instance }} does not do its work. The event extension-failing or extension-crashed in the member's log names the cause."

@@ -1,6 +1,7 @@
 """A member does not start without its audit log, and is not ready while it cannot write it."""
 
 import json
+import re
 import subprocess
 from contextlib import closing, suppress
 from http.client import HTTPConnection
@@ -11,8 +12,9 @@ from actcd import Client, StartError
 from actcd.core.extension_life_cycle import WELL_AFTER_S
 from actcd.extension import ExtensionActor
 from actcd.testing import ExtensionError, Node
-from tests.e2e.extensions.helpers import WAIT_S, entry
+from tests.e2e.extensions.helpers import WAIT_S, entry, logged
 from tests.e2e.harness import Server, actcd, running, wait_for
+from tests.support.linux import needs_linux
 
 pytestmark = pytest.mark.e2e
 
@@ -33,10 +35,19 @@ def get(node, path):
         return response.status, response.read().decode()
 
 
-@pytest.mark.parametrize(("name", "reason"), [("file/below/audit", "is not a folder"), ("folder", "is a folder")])
+@pytest.mark.parametrize(
+    ("name", "reason"),
+    [
+        ("file/below/audit", "is not a folder"),
+        ("folder", "is a folder"),
+        ("link", "unmounted/target does not exist"),
+        ("link/audit", "is not a folder"),
+    ],
+)
 def test_a_log_that_cannot_be_opened_prevents_the_start_as_check_config_predicts(name, reason, tmp_path):
     (tmp_path / "file").touch()
     (tmp_path / "folder").mkdir()
+    (tmp_path / "link").symlink_to(tmp_path / "unmounted" / "target")
     with closing(Node(extensions=[audit(tmp_path / name)])) as node:
         (tmp_path / "member.json").write_text(json.dumps(node.settings()))
         with pytest.raises(StartError, match=f"AuditActor cannot open its log: {tmp_path}/"):
@@ -76,6 +87,17 @@ def test_a_member_is_not_ready_while_its_log_cannot_be_written(tmp_path):
         assert get(node, "/readyz")[0] == 200
         with pytest.raises(ExtensionError, match="Is a directory"):
             node.check_extensions()
+
+
+@needs_linux
+def test_a_member_that_stops_with_unrecorded_calls_logs_their_number():
+    with closing(Node(extensions=[audit("/dev/full")])) as node:
+        node.start()
+        for number in range(20):
+            node.client.put("/unrecorded", number)
+        wait_for(lambda: logged(node, "extension-crashed"), WAIT_S, "the log fails")
+        node.stop()
+        assert int(re.search(r"count=(\d+)", logged(node, "audit-calls-missing")[-1])[1]) >= 20
 
 
 @pytest.mark.parametrize("has_log", [False, True])

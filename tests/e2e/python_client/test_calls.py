@@ -259,7 +259,7 @@ def test_invalid_arguments_are_rejected_before_a_request(client: Any) -> None:
     for call in (client.delete, client.count, client.watch):
         with pytest.raises(TypeError, match="either a key or a prefix"):
             call()
-    with pytest.raises(ValueError, match="at least one byte"):
+    with pytest.raises(ValueError, match="the key is empty"):
         client.delete("")
     with pytest.raises(ValueError, match="only must be"):
         client.watch("a", only="puts")

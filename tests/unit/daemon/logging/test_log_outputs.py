@@ -259,3 +259,22 @@ def test_a_reader_of_an_old_file_gets_all_of_it(tmp_path, rotation, suffix):
         clean_up(tmp_path / "log", rotation, NOON)
         assert not (tmp_path / old).exists()
         assert shipper.read() == content
+
+
+def test_lines_that_a_file_did_not_take_are_counted_in_it_later(tmp_path):
+    path, opened = tmp_path / "log", []
+    log = make_logger(Logging(log_outputs=(str(path),)), lambda *given: opened.append(open_stream(*given)) or opened[0])
+    path.unlink()
+    path.mkdir()
+    for _ in range(3):
+        log.info("lost")
+    path.rmdir()
+    for _ in range(2):
+        log.info("kept")
+    opened[0].close()
+    lines = map(json.loads, path.read_text().splitlines())
+    assert [(each.get("event"), each.get("count")) for each in lines] == [
+        (None, None),
+        ("log-lines-dropped", 3),
+        (None, None),
+    ]
