@@ -1,65 +1,49 @@
-"""The program of `actcd lock`: its signals, its share of the terminal, and its end.
-
-The program has a process group of its own, so that its children can be stopped with it.  A shell knows only the
-command's group, so the command passes on signals, suspensions and the terminal between the two.
-"""
+"""The program of `actcd lock`: its signals, and its end."""
 
 from __future__ import annotations
 
 import os
 import signal
+import socket
 import subprocess
-import time
-from collections import deque
-from functools import partial
-from signal import SIGCONT, SIGINT, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU
+import sys
+from contextlib import suppress
+from signal import SIGHUP, SIGINT, SIGQUIT, SIGTERM
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client.process_group import ProcessGroup
-from actcd.cli.client.terminal import Terminal
-from actcd.client.drivers.blocking import now
+from actcd.cli.client import warden
+from actcd.waiting import SIGNAL_POLL_S
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from actcd.cli.client.main_thread import MainThread
 
-STOP_S_MAX: Final = 5.0
-"""Seconds between SIGTERM and SIGKILL.  Docker kills a container after 10 s."""
-POLL_S: Final = 0.02
-"""Seconds between checks for events that wake no thread, such as the end of a child of the program."""
-
-_FOR_PROGRAM: Final = (SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
+_FOR_PROGRAM: Final = (SIGTERM, SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
 """Signals that go to the program alone, which may pass them on in its own way."""
-_FOR_GROUP: Final = (SIGINT, signal.SIGQUIT, signal.SIGWINCH)
+_OF_KEYS: Final = (SIGINT, SIGQUIT)
 """Signals that a terminal sends to all processes."""
-_NEEDS_TERMINAL: Final = (SIGTTIN, SIGTTOU)
-"""Signals for a group in the background of which a process uses the terminal."""
-_SUSPENDING: Final = (SIGTSTP, *_NEEDS_TERMINAL)
-_ENDING: Final = (SIGTERM, signal.SIGHUP, SIGINT, signal.SIGQUIT)
+_ENDING: Final = (SIGTERM, SIGHUP, *_OF_KEYS)
 
 
 class Job:
-    """A running program.  All methods are for the main thread."""
+    """A running program, whose parent is a warden (warden.py).  All methods are for the main thread."""
 
     def __init__(self, program: Sequence[str], environment: Mapping[str, str], main: MainThread) -> None:
         """Start *program*.  Raises OSError."""
         self._main = main
-        self._events: deque[Callable[[], None]] = deque()
-        """Work that signal handlers and other threads leave to the main thread."""
-        self._is_asked_to_end = self._is_asked_to_suspend = self._has_stopped_all = self._must_resume = False
-        self._terminal = Terminal()
-        self._has_terminal = self._terminal.is_ours_alone
-        """Whether the program's group is the foreground.  In a script or a pipeline, it is only once it needs to be."""
-        self._handle_signals()
-        try:
-            self._group = ProcessGroup(program, environment, self._prepare_child)
-        except OSError:
-            self._close()
-            raise
-        self._end = main.start(partial(self._group.wait, partial(self._post, self._on_suspended)))
-        if main.is_interrupted and not self._events:  # before the handlers were set
-            self._on_signal(SIGTERM)
+        self._line, self._its_end = socket.socketpair()
+        """Both stay open, because a line to a warden that has ended would cause SIGPIPE."""
+        self._line.setblocking(False)
+        for number in (*_FOR_PROGRAM, *_OF_KEYS):
+            if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup, which the program inherits
+                main.handle(number, self._forward)
+        if main.is_interrupted:  # before the handlers were set
+            self._forward(SIGTERM)
+        self._its_end.set_inheritable(True)
+        command = [sys.executable, "-I", "-S", warden.__file__, str(self._its_end.fileno()), *program]
+        self._warden = subprocess.Popen(command, env=environment, close_fds=False)  # noqa: S603 - chosen by the user
+        self._end = main.start(self._wait)
 
     @property
     def is_done(self) -> bool:
@@ -67,132 +51,55 @@ class Job:
         return self._end.is_done
 
     def run_until(self, condition: Callable[[], bool]) -> None:
-        """Serve the program until it ends, or *condition* is true.  In that case, a suspended program stays so."""
+        """Wait until the program ends, or *condition* is true."""
+        self._main.wait_until(lambda: self.is_done or condition())
 
-        def is_over() -> bool:
-            while not (self.is_done or condition()):
-                if self._must_resume:
-                    self._resume()
-                elif self._events:
-                    self._events.popleft()()
-                else:
-                    return False
-            return True
+    def limit(self, duration_s: float) -> None:
+        """Have the program stopped soon after *duration_s*, even if this process is suspended then.
 
-        self._main.wait_until(is_over)
+        Call it again at each check of run_until(), which may learn of a renewal SIGNAL_POLL_S late.
+        """
+        self._tell("lasts", int(1000 * (duration_s + SIGNAL_POLL_S)))
 
     def stop(self) -> None:
-        """End the program and its children: by SIGTERM, and after STOP_S_MAX by SIGKILL."""
-        self._group.signal_all(SIGTERM)
-        self._kill_after_grace()
+        """End the program and its children: by SIGTERM, and after warden.STOP_S_MAX by SIGKILL."""
+        self._tell("stop")
 
     def finish(self) -> int:
-        """Wait for the program's end, and return its exit code.
-
-        If a signal has ended it, its children are ended, too.  Otherwise it may have started them to outlive it.
-        """
+        """Wait for the program's end, and return its exit code.  Raises OSError if it could not be started."""
         self.run_until(lambda: False)
-        code = self._end.result()
-        was_interrupted_alone = code == -SIGINT and self._has_terminal and not self._is_asked_to_end
-        if not self._has_stopped_all:
-            if code == -SIGINT:  # the children have got it, too, and SIGTERM would cut their clean-up short
-                self._kill_after_grace()
-            elif code < 0 or self._is_asked_to_end:
-                self.stop()
-        self._group.disown()
-        self._close()
-        if was_interrupted_alone:  # Ctrl-C was meant for the calling script, too
-            os.killpg(os.getpgrp(), SIGINT)
-        return code
+        self._line.close()
+        self._its_end.close()
+        return self._end.result()
 
-    def _kill_after_grace(self) -> None:
-        self._has_stopped_all = True
-        self._group.signal_all(SIGCONT)
-        deadline_s = now() + STOP_S_MAX
-        while not self._group.has_ended:
-            if now() >= deadline_s:
-                self._group.kill()
-                return
-            time.sleep(POLL_S)
+    def _wait(self) -> int:
+        code = self._warden.wait()
+        with suppress(BlockingIOError):  # it was killed
+            word, _, number = self._line.recv(64).partition(b" ")
+            if word == b"failed":
+                raise OSError(int(number), os.strerror(int(number)))
+            if word == b"exited":
+                return int(number)
+        return code or 1
 
-    def _close(self) -> None:
-        self._take_terminal()
-        self._terminal.close()
-        for number in _SUSPENDING:
-            signal.signal(number, signal.SIG_DFL)
-
-    # -- signals -------------------------------------------------------------------------------------------------------
-
-    def _handle_signals(self) -> None:
-        for number in (*_FOR_PROGRAM, *_FOR_GROUP, *_SUSPENDING, SIGCONT):
-            if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup, which the program inherits
-                self._main.handle(number, partial(self._post, self._on_signal))
-
-    def _post(self, handler: Callable[[int], None], number: int) -> None:
-        self._is_asked_to_end = self._is_asked_to_end or number in _ENDING
-        self._events.append(partial(handler, number))
-        self._main.wake()
-
-    def _on_signal(self, number: int) -> None:
-        if number in _ENDING:  # a suspended process would not act on it
-            self._must_resume = True
+    def _forward(self, number: int) -> None:
+        if number in _ENDING:
+            self._tell("ending")
         if number in _FOR_PROGRAM:
-            self._group.signal_program(number)
-        elif number in _FOR_GROUP:
-            self._group.signal_all(number)
-        elif number == SIGCONT:
-            self._must_resume = True
-        elif number in _NEEDS_TERMINAL and self._is_in_foreground:  # as a pager at the end of the pipeline does
-            self._take_terminal()
-            os.killpg(os.getpgrp(), SIGCONT)
-        else:
-            self._is_asked_to_suspend = True
-            self._group.signal_all(SIGTSTP)
+            self._tell("program", number)
+        elif not _is_in_foreground():  # otherwise the program has got it from the terminal
+            self._tell("all", number)
 
-    # -- the terminal --------------------------------------------------------------------------------------------------
+    def _tell(self, word: str, number: int = 0) -> None:
+        with suppress(OSError):  # the warden has stopped reading
+            self._line.send(f"{word} {number:d}\n".encode())
 
-    @property
-    def _is_in_foreground(self) -> bool:
-        return self._terminal.foreground in {os.getpgrp(), self._group.id}
 
-    def _prepare_child(self) -> None:
-        if self._has_terminal:
-            self._terminal.give_to(os.getpid())
-
-    def _take_terminal(self) -> None:
-        if self._has_terminal:
-            self._has_terminal = False
-            self._terminal.give_to(os.getpgrp())
-
-    def _on_suspended(self, number: int) -> None:
-        """Give the program the terminal that it needs, or else follow it, so that the shell sees its job suspended."""
-        # Some programs catch these signals, and then send themselves SIGSTOP.
-        may_have_caught = number == signal.SIGSTOP and not (self._has_terminal or self._is_asked_to_suspend)
-        if (number in _NEEDS_TERMINAL or may_have_caught) and self._is_in_foreground:
-            self._terminal.give_to(self._group.id)
-            self._must_resume = True
-        elif self._is_asked_to_suspend:
-            self._suspend(os.getpid(), SIGTSTP)
-        elif number in _NEEDS_TERMINAL:
-            self._suspend(-os.getpgrp(), number)
-            time.sleep(POLL_S)  # a group without a shell is never suspended, and would spin
-        elif self._has_terminal:
-            self._suspend(-os.getpgrp(), SIGTSTP)
-
-    def _suspend(self, target: int, number: int) -> None:
-        """Suspend this process or its group, and return when it continues.  The lock may be lost by then."""
-        self._take_terminal()
-        handler = signal.signal(number, signal.SIG_DFL)
-        os.kill(target, number)
-        signal.signal(number, handler)
-        self._must_resume = True
-
-    def _resume(self) -> None:
-        self._must_resume = self._is_asked_to_suspend = False
-        if self._terminal.is_ours_alone:
-            self._terminal.give_to(self._group.id)
-        self._has_terminal = self._terminal.foreground == self._group.id
-        self._group.signal_all(SIGCONT)
+def _is_in_foreground() -> bool:
+    """Whether the keys of a terminal send their signals to this process."""
+    with suppress(OSError), open("/dev/tty", "rb", buffering=0) as terminal:  # noqa: PTH123 - a device
+        return os.tcgetpgrp(terminal.fileno()) == os.getpgrp()
+    return False
 
 
 class EtcdctlJob:
@@ -217,6 +124,9 @@ class EtcdctlJob:
     def run_until(self, condition: Callable[[], bool]) -> None:
         """Wait until the program ends, or *condition* is true."""
         self._main.wait_until(lambda: self.is_done or condition())
+
+    def limit(self, duration_s: float) -> None:
+        """Do nothing: no other process watches this program."""
 
     def stop(self) -> None:
         """Send the program SIGTERM."""

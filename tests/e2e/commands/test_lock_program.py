@@ -13,6 +13,7 @@ import pytest
 from actcd import Client
 from tests.e2e.commands.background import PATIENCE_S, Backgrounds
 from tests.e2e.harness import ACTCD, Server, actcd, running, wait_for
+from tests.support.linux import needs_linux
 from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
@@ -78,6 +79,49 @@ def test_a_loss_ends_the_children(trap, start, client):
     client.delete(prefix="job/")
     assert (command.exit_code(), command.lines) == (255, [str(worker)])
     wait_for(lambda: not state_of(worker), PATIENCE_S, "the child ends")
+
+
+@pytest.mark.parametrize(
+    ("how", "end"),
+    [
+        ("own group", "loss"),
+        ("own session", "loss"),
+        pytest.param("own group", "kill", marks=needs_linux),
+        pytest.param("orphan", "loss", marks=needs_linux),
+    ],
+)
+def test_children_end_that_have_left_the_group_or_lost_their_parent(how, end, start, client):
+    """`timeout` gives its step a process group of its own."""
+    step = {"own group": "os.setpgid(0, 0)", "orphan": "os.fork() and os._exit(0)", "own session": "os.setsid()"}[how]
+    python = f"import os, time; {step}; print(os.getpid(), flush=True); time.sleep(600)"
+    command, worker = working(start, f"{sys.executable} -c '{python}'; sleep 600")
+    if end == "loss":
+        client.delete(prefix="job/")
+    else:
+        os.killpg(command.process.pid, signal.SIGKILL)
+    wait_for(lambda: not state_of(worker), PATIENCE_S, "the child ends")
+
+
+def test_a_daemon_outlasts_a_loss(start, client):
+    python = "import os, time; os.fork() and os._exit(0); os.setsid(); print(os.getpid(), flush=True); time.sleep(600)"
+    command, daemon = working(start, f"{sys.executable} -c '{python}'; echo detached >&2; sleep 600")
+    command.wait_for(lambda: "detached" in command.errors, "its parent has ended")
+    client.delete(prefix="job/")
+    assert (command.exit_code(), bool(state_of(daemon))) == (255, True)
+    os.kill(daemon, signal.SIGKILL)
+
+
+def test_a_signal_to_the_group_reaches_a_step_for_which_the_script_waits(start):
+    command, _ = working(start, f"trap 'exit 3' TERM; {WORKER}")
+    os.killpg(command.process.pid, signal.SIGTERM)
+    assert command.exit_code() == 3
+
+
+def test_a_program_ends_with_the_lease_of_a_suspended_command(start):
+    command = start("lock", "job", "--ttl=5", "--", "sh", "-c", WORKER)
+    command.wait_for(lambda: command.lines, "the program runs")
+    command.process.send_signal(signal.SIGSTOP)
+    wait_for(lambda: not state_of(command.lines[0]), PATIENCE_S, "the child ends")
 
 
 def test_a_program_that_survives_sighup_keeps_its_lock_and_its_children(start, client):
@@ -179,7 +223,7 @@ def test_a_program_reads_the_terminal_and_follows_ctrl_z_and_ctrl_c(how, shell, 
     shell.converse("one")
     shell.type("\x1a")
     shell.read_until("Stopped")
-    assert state_of(program) == "T"
+    wait_for(lambda: state_of(program) == "T", PATIENCE_S, "the program is suspended")
     shell.type("fg\n")
     wait_for(lambda: state_of(program) != "T", PATIENCE_S, "the program continues")
     shell.converse("two")
@@ -198,20 +242,32 @@ def test_a_script_has_the_terminal_again_after_its_lock(shell):
     shell.converse("two")
 
 
-def test_a_program_that_catches_sigttin_gets_the_terminal(shell, tmp_path):
-    (tmp_path / "catch.py").write_text(
-        "import os, signal; signal.signal(signal.SIGTTIN, lambda *_: signal.raise_signal(signal.SIGSTOP)); "
-        "print(f'began {os.getpid()}.', flush=True); print('got', input())"
+def test_a_program_in_a_pipeline_has_the_terminal_from_its_start(shell, tmp_path):
+    """A prompt for a password may catch SIGTTOU, so it would fail in the background."""
+    (tmp_path / "ask.py").write_text("import os; print('foreground:', os.tcgetpgrp(0) == os.getpgrp())")
+    shell.type(f"{LOCK} {sys.executable} ask.py | cat\n")
+    shell.read_until("foreground: ")
+    assert shell.read_until("\r\n") == "True"
+
+
+def test_ctrl_c_reaches_a_program_once(shell, tmp_path):
+    (tmp_path / "count.py").write_text(
+        "import os, signal, time; seen = []; signal.signal(signal.SIGINT, lambda *_: seen.append(1))\n"
+        "print(f'began {os.getpid()}.', flush=True)\n"
+        "while not seen: time.sleep(0.01)\n"
+        "time.sleep(1); print('interrupts:', len(seen))"
     )
-    talking(shell, f"{LOCK} {sys.executable} catch.py | cat")
-    shell.converse("one")
+    talking(shell, f"{LOCK} {sys.executable} count.py")
+    shell.type("\x03")
+    shell.read_until("interrupts: ")
+    assert shell.read_until("\r\n") == "1"
 
 
 def test_a_program_that_never_reads_follows_the_keys_of_a_pipeline(shell):
     program = talking(shell, f"{LOCK} sh -c 'echo beg\"\"an $$.; exec sleep 600' | cat")
     shell.type("\x1a")
     shell.read_until("Stopped")
-    assert state_of(program) == "T"
+    wait_for(lambda: state_of(program) == "T", PATIENCE_S, "the program is suspended")
     shell.type("fg\n")
     wait_for(lambda: state_of(program) != "T", PATIENCE_S, "the program continues")
     shell.type("\x03")
@@ -225,11 +281,10 @@ def test_a_program_in_the_background_waits_for_the_terminal(shell):
     shell.converse("one")
 
 
-def test_a_suspended_program_whose_lock_has_expired_does_not_continue(shell, client):
+def test_a_suspended_program_whose_lock_has_expired_does_not_continue(shell):
     program = talking(shell, LINES["alone"].replace("1000", "5"))
     shell.type("\x1a")
     shell.read_until("Stopped")
-    wait_for(lambda: not client.count(prefix="job/"), PATIENCE_S, "the lock expires")
-    shell.type("fg\nlate\n")
-    assert "got late" not in shell.read_until("Error: signal: 15")
-    assert not state_of(program)
+    wait_for(lambda: not state_of(program), PATIENCE_S, "the program ends with the lease")
+    shell.type("fg\n")
+    shell.read_until("Error: signal: 15")
