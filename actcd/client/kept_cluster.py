@@ -65,7 +65,10 @@ class KeptCluster(Generic[C]):
         if not are_related(cluster_id, self.id):
             former_id = self._former_id(place)
             if not former_id or are_related(cluster_id, former_id):
-                raise OtherClusterError(f"it belongs to another cluster: its id is {cluster_id:x}, not {self.id:x}")
+                raise OtherClusterError(
+                    f"it belongs to another cluster: its id is {cluster_id:x}, not {self.id:x}; "
+                    "remove this endpoint, or restart this program if that cluster is meant"
+                )
         self.id = self._connections[connection] = cluster_id
         self._ids[place.endpoint] = {**self._listed_ids(place), place.address: cluster_id, None: cluster_id}
         return self._take_replaced()

@@ -8,15 +8,13 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from actcd.client.endpoints import DEFAULT, VARIABLES, read_endpoints
+from actcd.client.endpoints import DEFAULT, read_endpoints
 from actcd.client.errors import PermissionDenied
 from actcd.client.log import warn_once
 from actcd.daemon.embed import client_ports
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from actcd.client.endpoints import Endpoint
 
 _LOCAL: Final = "127.0.0.1"
@@ -29,12 +27,11 @@ class RealStores:
     def __init__(self) -> None:
         self._addresses = set(map(_address_of, read_endpoints(DEFAULT, {})))
 
-    def add(self, environ: Mapping[str, str]) -> None:
-        """Add the addresses in *environ*."""
-        for name in VARIABLES:
-            for text in environ.get(name, "").split(","):
-                with suppress(ValueError):  # no client can write there
-                    self._addresses.update(map(_address_of, read_endpoints(text, {})))
+    def add(self, addresses: str) -> None:
+        """Add *addresses*, which have commas between them."""
+        for text in addresses.split(","):
+            with suppress(ValueError):  # no client can write there
+                self._addresses.update(map(_address_of, read_endpoints(text, {})))
 
     def check_write(self, endpoints: list[Endpoint], request: object) -> None:
         """Raise PermissionDenied if *request* may change a store at one of these addresses that is no test's node."""

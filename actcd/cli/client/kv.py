@@ -93,11 +93,15 @@ def key_range(given: Invocation, at: int = 0) -> tuple[bytes, bytes]:
 
 
 def strict_key_range(given: Invocation, at: int = 0) -> tuple[bytes, bytes]:
-    """Like key_range(), for deletions and permissions.  An empty prefix may be a variable that is not set."""
+    """Like key_range(), for deletions and permissions.  An empty word may be a variable that is not set."""
     found = key_range(given, at)
-    if given[PREFIX] and not given.word(at) and not has_etcds_name():
-        raise CommandError('the prefix is empty: if all keys are meant, write --from-key ""', EXIT_BAD_ARGUMENTS)
-    return found
+    if has_etcds_name() or given[FROM_KEY_ON] or all(given.words[at:]):
+        return found
+    if given.word(at):
+        reason = "the end of the range is empty: leave it out for one key, or write --from-key for all later keys"
+    else:
+        reason = f'the {"prefix" if given[PREFIX] else "key"} is empty: if all keys are meant, write --from-key ""'
+    raise CommandError(reason, EXIT_BAD_ARGUMENTS)
 
 
 def hexadecimal(text: str, what: str, bits: int = 63) -> int:

@@ -21,6 +21,9 @@ SLIPS = [
     ("txn", "\ndel a b\n\n\n", "add --range"),
     ("role grant-permission some read '' --prefix", "", ALL_KEYS),
     ("role revoke-permission all '' --prefix", "", ALL_KEYS),
+    ("role grant-permission some read '' m", "", ALL_KEYS),
+    ("role grant-permission some read a ''", "", "leave it out for one key"),
+    ("del --range a ''", "", "leave it out for one key"),
     ("user add new:", "", "--no-password"),
     ("user add new --interactive=false", "\n", "--no-password"),
     ("user passwd ann --interactive=false", "", "--no-password"),
@@ -85,10 +88,19 @@ def test_the_explicit_forms_work(node, line, stdin, left):
     assert (done.returncode, done.stderr, list(node.dump())) == (0, "", left)
 
 
-@pytest.mark.parametrize("line", ["lock '' true", "elect '' me", "elect '' --listen"])
-def test_a_lock_needs_a_name(node, line):
+@pytest.mark.parametrize(
+    ("line", "what"),
+    [
+        ("lock '' true", "name"),
+        ("elect '' me", "name"),
+        ("elect '' --listen", "name"),
+        ("user add new --new-user-password ''", "password"),
+        ("make-mirror unix:///absent --prefix '' --surplus-keys=delete", "prefix"),
+    ],
+)
+def test_other_empty_words_are_refused(node, line, what):
     done = run(node, line)
-    assert (done.returncode, "the name is empty" in done.stderr) == (128, True)
+    assert (done.returncode, f"the {what} is empty" in done.stderr) == (128, True)
 
 
 def test_a_grant_replaces_the_permission_for_its_range(node):

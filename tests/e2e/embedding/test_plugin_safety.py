@@ -169,6 +169,14 @@ def test_settings_that_a_plugin_imports_first_do_not_lead_to_the_cluster_of_the_
         assert ("the program has ended" in output, real.dump()) == (False, {"/flags/a": "kept"})
 
 
+def test_the_workers_of_xdist_know_the_address_that_etcd_early_has_replaced(tmp_path):
+    (tmp_path / "pytest.ini").write_text("[pytest]\netcd_early = true\naddopts = -p xdist.plugin -n 1\n")
+    with Node() as real:
+        source = f"from actcd import Client\ndef test_it(etcd): Client('{real.url}', timeout=40).put('a', '')"
+        assert "may not write" in run_pytest(tmp_path, source, ETCD_ENDPOINTS=real.url)
+        assert real.dump() == {}
+
+
 @pytest.mark.parametrize("folder", [".", "tests"])
 def test_paths_in_a_mark_do_not_depend_on_the_folder_of_the_start(folder, tmp_path):
     (tmp_path / "tests").mkdir()

@@ -1,5 +1,6 @@
 """A holder learns of a lost lock, a dropped lock is released, and others can see who holds one."""
 
+import asyncio
 import gc
 import os
 import socket
@@ -10,7 +11,7 @@ from itertools import count
 
 import pytest
 
-from actcd.client import Client, LeaseLost
+from actcd.client import AsyncClient, Client, LeaseLost
 from tests.e2e.harness import Server, actcd, running, wait_for
 from tests.e2e.python_client.forms import in_one_task
 from tests.e2e.python_client.waiting import TTL_S, WAIT_S
@@ -201,3 +202,15 @@ def test_holders_and_waiters_are_listed_with_their_values(kinds, holders_count, 
         for lock in locks:
             listed = [[item.text for item in items] for items in lock.contenders()]
             assert listed == [names[:holders_count], names[holders_count:]]
+
+
+def test_a_holder_may_close_its_client_through_another_task(member):
+    """Before Python 3.12, wait_for() does the same as shield()."""
+
+    async def hold():
+        client = AsyncClient(member.endpoint, timeout=WAIT_S)
+        async with client.lock("closed", ttl=TTL_S):
+            await asyncio.shield(client.close())
+        return client.is_closed
+
+    assert asyncio.run(hold())
