@@ -29,9 +29,16 @@ _ENDING: Final = (SIGTERM, SIGHUP, *_OF_KEYS)
 class Job:
     """A running program, whose parent is a warden (warden.py).  All methods are for the main thread."""
 
-    def __init__(self, program: Sequence[str], environment: Mapping[str, str], main: MainThread) -> None:
-        """Start *program*.  Raises OSError."""
+    def __init__(
+        self,
+        program: Sequence[str],
+        environment: Mapping[str, str],
+        main: MainThread,
+        left_s: Callable[[], float] | None,
+    ) -> None:
+        """Start *program*, which is stopped after *left_s*, even if this process is suspended.  Raises OSError."""
         self._main = main
+        self._left_s = left_s
         self._line, self._its_end = socket.socketpair()
         """Both stay open, because a line to a warden that has ended would cause SIGPIPE."""
         self._line.setblocking(False)
@@ -40,6 +47,7 @@ class Job:
                 main.handle(number, self._forward)
         if main.is_interrupted:  # before the handlers were set
             self._forward(SIGTERM)
+        self._renew_limit()
         self._its_end.set_inheritable(True)
         command = [sys.executable, "-I", "-S", warden.__file__, str(self._its_end.fileno()), *program]
         self._warden = subprocess.Popen(command, env=environment, close_fds=False)  # noqa: S603 - chosen by the user
@@ -52,14 +60,12 @@ class Job:
 
     def run_until(self, condition: Callable[[], bool]) -> None:
         """Wait until the program ends, or *condition* is true."""
-        self._main.wait_until(lambda: self.is_done or condition())
 
-    def limit(self, duration_s: float) -> None:
-        """Have the program stopped soon after *duration_s*, even if this process is suspended then.
+        def is_over() -> bool:
+            self._renew_limit()
+            return self.is_done or condition()
 
-        Call it again at each check of run_until(), which may learn of a renewal SIGNAL_POLL_S late.
-        """
-        self._tell("lasts", int(1000 * (duration_s + SIGNAL_POLL_S)))
+        self._main.wait_until(is_over)
 
     def stop(self) -> None:
         """End the program and its children: by SIGTERM, and after warden.STOP_S_MAX by SIGKILL."""
@@ -71,6 +77,10 @@ class Job:
         self._line.close()
         self._its_end.close()
         return self._end.result()
+
+    def _renew_limit(self) -> None:
+        if self._left_s is not None:  # the next check may learn of a renewal SIGNAL_POLL_S late
+            self._tell("lasts", int(1000 * (self._left_s() + SIGNAL_POLL_S)))
 
     def _wait(self) -> int:
         code = self._warden.wait()
@@ -87,8 +97,12 @@ class Job:
             self._tell("ending")
         if number in _FOR_PROGRAM:
             self._tell("program", number)
-        elif not _is_in_foreground():  # otherwise the program has got it from the terminal
+        elif _is_in_foreground():  # the terminal has sent it to the whole process group
+            self._tell("others", number)
+        else:
             self._tell("all", number)
+        if number in _ENDING:  # a suspended process would not act on it
+            self._tell("all", signal.SIGCONT)
 
     def _tell(self, word: str, number: int = 0) -> None:
         with suppress(OSError):  # the warden has stopped reading
@@ -124,9 +138,6 @@ class EtcdctlJob:
     def run_until(self, condition: Callable[[], bool]) -> None:
         """Wait until the program ends, or *condition* is true."""
         self._main.wait_until(lambda: self.is_done or condition())
-
-    def limit(self, duration_s: float) -> None:
-        """Do nothing: no other process watches this program."""
 
     def stop(self) -> None:
         """Send the program SIGTERM."""

@@ -1,13 +1,14 @@
 """The parent of the program of `actcd lock`, which ends that program and its children when the lock does.
 
-It is a process of its own, outside of the command's process group, so it outlasts any signal to the command.  The
-program stays in that group, where a terminal and a shell reach it as they would without `lock`.
+It is a process with a session of its own, so it outlasts any signal to the command.  The program stays in the command's
+process group, where a terminal and a shell reach it as they would without `lock`.
 
 job.py runs this file as a script, with a socket and the program as its arguments.  It imports nothing of actcd, because
 the program waits for its start.  The command sends lines of a word and a number:
 
     program N, all N    send the signal N to the program alone, or to its children, too
-    ending N            the program has been asked to end, so its children must not outlive it
+    others N            send it to those of them that have left the command's process group
+    ending N            the next signal asks the program to end, so its children must not outlive it
     stop N              end the program and its children now
     lasts N             stop them in N milliseconds, unless another such line comes
 
@@ -21,6 +22,7 @@ import select
 import signal
 import sys
 import time
+from collections.abc import Callable  # noqa: TC003 - typing is slow to import
 
 STOP_S_MAX = 5.0
 """Seconds between SIGTERM and SIGKILL.  Docker kills a container after 10 s."""
@@ -36,6 +38,7 @@ class Family:
 
     def __init__(self, program: list[str]) -> None:
         """Start *program*.  Raises OSError."""
+        self._group_id, self._session_id = os.getpgrp(), os.getsid(0)
         self.program_id = _spawn(program)
         self.code: int | None = None
         """The program's exit code, as subprocess gives it."""
@@ -59,6 +62,12 @@ class Family:
         reached = [_send(each, number) for each in self._members()]
         return any(reached)
 
+    def signal_others(self, number: int) -> None:
+        """Send a signal to those that a terminal does not reach, such as `timeout` and its step."""
+        for each in self._members():
+            if _ask(os.getpgid, each) != self._group_id:
+                _send(each, number)
+
     def stop(self, first_signal: int) -> None:
         """Send *first_signal*, and SIGKILL to those that still run after STOP_S_MAX."""
         self.signal_all(first_signal)
@@ -66,13 +75,15 @@ class Family:
         deadline_s = time.monotonic() + STOP_S_MAX
         while self.signal_all(0 if time.monotonic() < deadline_s else signal.SIGKILL):
             time.sleep(POLL_S)
-        self.reap()
 
     def _members(self) -> list[int]:
         """Return the living ones, parents first.  An orphan with a session of its own is a daemon, and left alone."""
+        self.reap()
         parents, own_id = _parents(), os.getpid()
-        orphans = {each for each, parent in parents.items() if parent == own_id and _shares_session(each)}
-        members = sorted((self._known | orphans) & parents.keys())
+        children = (each for each, parent in parents.items() if parent == own_id)
+        orphans = {each for each in children if _ask(os.getsid, each) == self._session_id}
+        living = (self._known | orphans) & parents.keys()
+        members = sorted(living | {self.program_id} if self.code is None else living)
         for member in members:  # grows meanwhile
             members += [each for each, parent in parents.items() if parent == member and each not in members]
         self._known = set(members)
@@ -80,18 +91,26 @@ class Family:
 
 
 def _spawn(program: list[str]) -> int:
-    """Return the process id of *program*, which dies with this process on Linux.  Raises OSError."""
-    errors, report = os.pipe()
+    """Return the process id of *program*, which dies with this process on Linux.  Raises OSError.
+
+    This process leaves the session before the program begins.  As a parent in another group of the same session, it
+    would change the rules of job control for the command's group.
+    """
+    (errors, report), (has_left, leave) = os.pipe(), os.pipe()
     if not (process_id := os.fork()):
         try:
+            os.close(leave)
             _control(_PR_SET_PDEATHSIG, signal.SIGKILL)
             for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them
                 signal.signal(number, signal.SIG_DFL)
-            os.execvp(program[0], program)  # noqa: S606 - chosen by the user
+            if os.read(has_left, 1):
+                os.execvp(program[0], program)  # noqa: S606 - chosen by the user
         except OSError as error:
             os.write(report, b"%d" % (error.errno or 0))
         finally:
             os._exit(127)
+    os.setsid()
+    os.write(leave, b".")
     os.close(report)
     if failure := os.read(errors, 16):
         raise OSError(int(failure), "exec")
@@ -109,6 +128,8 @@ def _control(option: int, value: int) -> None:
 def _parents() -> dict[int, int]:
     """Return the parent of each process that has not ended."""
     if sys.platform == "linux":  # small images have no ps
+        if os.path.realpath("/proc/self") != f"/proc/{os.getpid()}":  # it is missing, or has another namespace's ids
+            return {}
         rows = [(name, *_status_of(name)) for name in os.listdir("/proc") if name.isdigit()]  # noqa: PTH208
     else:
         with os.popen("/bin/ps -A -o pid= -o stat= -o ppid=") as listing:  # noqa: S605 - a constant
@@ -125,11 +146,12 @@ def _status_of(name: str) -> list[str]:
         return ["Z", "0"]
 
 
-def _shares_session(process_id: int) -> bool:
+def _ask(get_id: Callable[[int], int], process_id: int) -> int | None:
+    """Return the group or the session of a process; None if it has ended."""
     try:
-        return os.getsid(process_id) == os.getsid(0)
+        return get_id(process_id)
     except OSError:
-        return False
+        return None
 
 
 def _send(process_id: int, number: int) -> bool:
@@ -159,9 +181,10 @@ def _serve(family: Family, command: int, wakes: int) -> None:
                     family.signal_program(int(number))
                 elif word == b"all":
                     family.signal_all(int(number))
+                elif word == b"others":
+                    family.signal_others(int(number))
                 elif word == b"ending":
                     is_ending = True
-                    family.signal_all(signal.SIGCONT)  # a suspended process would not act on its signal
                 elif word == b"lasts":
                     ends_s = time.monotonic() + int(number) / 1000
                 else:
@@ -191,7 +214,6 @@ def main(command: int, program: list[str]) -> None:
     except OSError as error:
         os.write(command, b"failed %d" % (error.errno or 0))
         return
-    os.setpgid(0, 0)
     _serve(family, command, wakes)
     # A program of another user cannot be signalled, and keeps the lock until it ends.
     code = os.waitstatus_to_exitcode(os.waitpid(family.program_id, 0)[1]) if family.code is None else family.code

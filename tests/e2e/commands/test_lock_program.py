@@ -250,6 +250,23 @@ def test_a_program_in_a_pipeline_has_the_terminal_from_its_start(shell, tmp_path
     assert shell.read_until("\r\n") == "True"
 
 
+def test_ctrl_c_reaches_a_program_with_a_group_of_its_own(shell, tmp_path):
+    (tmp_path / "apart.py").write_text(
+        "import os, time; os.setpgid(0, 0); print(f'began {os.getpid()}.', flush=True); time.sleep(600)"
+    )
+    program = talking(shell, f"{LOCK} {sys.executable} apart.py")
+    shell.type("\x03")
+    wait_for(lambda: not state_of(program), PATIENCE_S, "the program ends")
+
+
+def test_ctrl_z_is_ignored_without_a_shell_that_could_continue_the_program(shell):
+    """As under `ssh -t`."""
+    talking(shell, f"exec {LOCK} sh talk.sh")
+    shell.converse("one")
+    shell.type("\x1a")
+    shell.converse("two")
+
+
 def test_ctrl_c_reaches_a_program_once(shell, tmp_path):
     (tmp_path / "count.py").write_text(
         "import os, signal, time; seen = []; signal.signal(signal.SIGINT, lambda *_: seen.append(1))\n"
