@@ -94,7 +94,7 @@ def test_no_message_shows_a_password(as_root):
         code, said = as_root(line, b"hunter2\xe9\n")
         assert (bool(code), "hunter2" in said or "udce9" in said) == (True, False), (line, said)
     assert "begins or ends with a space" in as_root("actcd get k --user 'root:secret '")[1]
-    assert as_root("actcd user add a --interactive=false", b"\n")[1].startswith("Warning: the password on standard")
+    assert as_root("actcd user add a --interactive=false", b"\n")[1].startswith("Error: the password is empty")
 
 
 @pytest.mark.extended

@@ -207,7 +207,7 @@ async def administration(client, run):
         *(admin.members(), admin.add_member("no URL"), admin.move_leader(1)),
         *(admin.alarms(), admin.disarm(), admin.defragment()),
         *(admin.is_auth_enabled(), admin.enable_auth(), admin.disable_auth(), admin.users(), admin.roles()),
-        *(admin.add_user("", None), admin.change_password("", ""), admin.delete_user("a"), admin.add_role("")),
+        *(admin.add_user("", None), admin.change_password("", "a"), admin.delete_user("a"), admin.add_role("")),
         *(admin.delete_role("a"), admin.grant_role("a", "a"), admin.revoke_role("a", "a"), admin.permissions("a")),
         *(admin.grant_permission("a", "read", "a"), admin.revoke_permission("a", "a")),
     ):
