@@ -58,15 +58,19 @@ def test_all_rows_of_a_key_or_prefix_are_found(changes, block_size_bytes):
 def test_the_index_of_many_small_keys_is_written_in_parts(monkeypatch):
     rows = [put(revision, b"%05d" % (revision % 1000)) for revision in range(2, 1100)]
     written(rows[:1])  # imports the compressor
-    peaks = []
-    for key_count in (2000, 100):
+
+    def peak_bytes(key_count):
         monkeypatch.setattr(segment_writer, "INDEXED_KEYS", key_count)
         tracemalloc.start()
         data = written(rows, block_size_bytes=2000)
-        peaks.append(tracemalloc.get_traced_memory()[1])
+        peak = tracemalloc.get_traced_memory()[1]
         tracemalloc.stop()
         assert [row.revision for row in segment_in(data).rows_of(b"00077")] == [77, 1077]
-    assert peaks[1] < 0.8 * peaks[0]
+        return peak
+
+    # The least of several, because a peak includes other threads, and the growth of the interpreter's own tables.
+    whole, in_parts = (min(peak_bytes(key_count) for _ in range(3)) for key_count in (2000, 100))
+    assert in_parts < 0.8 * whole
 
 
 def test_other_contents_are_read_back():
