@@ -42,7 +42,8 @@ class Family:
         self.program_id = _spawn(program)
         self.code: int | None = None
         """The program's exit code, as subprocess gives it."""
-        self._known = {self.program_id}
+        self._known: set[int] = set()
+        """The members at the last look.  They stay members after their parent has ended."""
 
     def reap(self) -> None:
         """Collect the children that have ended."""
@@ -58,14 +59,14 @@ class Family:
             _send(self.program_id, number)
 
     def signal_all(self, number: int) -> bool:
-        """Send a signal to all of them; return whether it has reached any."""
+        """Send a signal to the program and its descendants; return whether it has reached any."""
         reached = [_send(each, number) for each in self._members()]
         return any(reached)
 
     def signal_others(self, number: int) -> None:
-        """Send a signal to those that a terminal does not reach, such as `timeout` and its step."""
+        """Send a signal to the processes that a terminal does not reach, such as `timeout` and its step."""
         for each in self._members():
-            if _ask(os.getpgid, each) != self._group_id:
+            if _id_of(os.getpgid, each) != self._group_id:
                 _send(each, number)
 
     def stop(self, first_signal: int) -> None:
@@ -77,13 +78,15 @@ class Family:
             time.sleep(POLL_S)
 
     def _members(self) -> list[int]:
-        """Return the living ones, parents first.  An orphan with a session of its own is a daemon, and left alone."""
+        """Return the program and its living descendants.  An orphan in another session is a daemon, and left out."""
         self.reap()
         parents, own_id = _parents(), os.getpid()
         children = (each for each, parent in parents.items() if parent == own_id)
-        orphans = {each for each in children if _ask(os.getsid, each) == self._session_id}
+        orphans = {each for each in children if _id_of(os.getsid, each) == self._session_id}
         living = (self._known | orphans) & parents.keys()
-        members = sorted(living | {self.program_id} if self.code is None else living)
+        if self.code is None:  # also if the system lists no processes
+            living.add(self.program_id)
+        members = sorted(living)
         for member in members:  # grows meanwhile
             members += [each for each, parent in parents.items() if parent == member and each not in members]
         self._known = set(members)
@@ -146,7 +149,7 @@ def _status_of(name: str) -> list[str]:
         return ["Z", "0"]
 
 
-def _ask(get_id: Callable[[int], int], process_id: int) -> int | None:
+def _id_of(get_id: Callable[[int], int], process_id: int) -> int | None:
     """Return the group or the session of a process; None if it has ended."""
     try:
         return get_id(process_id)
