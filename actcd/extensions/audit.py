@@ -50,7 +50,7 @@ class AuditOptions:
 class AuditActor(ExtensionActor):
     """Writes the audit log.
 
-    Owns: its files.  Tells: no other actor.  Fails when: they cannot be written.  Its member is then not ready.
+    Owns: its files.  Tells: no other actor.  Fails when: its files cannot be written, and /readyz then fails, too.
     """
 
     Options = AuditOptions

@@ -161,7 +161,8 @@ class Lease(Startable):
     @property
     def _is_given_up(self) -> bool:
         """Whether the program has ended the lease, the calling thread has closed the client, or this is a fork."""
-        return self._process_id != os.getpid() or (self._renewal is not None and self._renewal.closed_by is current())
+        is_closed_by_caller = self._renewal is not None and self._renewal.closed_by is current()
+        return self._process_id != os.getpid() or is_closed_by_caller
 
     def _lose(self) -> None:
         """Count the lease as lost from now on, and report it.  close() still revokes it."""

@@ -20,7 +20,7 @@ class Workers:
         note_fork(self)
 
     def after_fork(self) -> None:
-        """Start without workers.  After a fork without Python's hooks, the parent's threads seem to run for ever."""
+        """Forget the parent's workers.  After a fork without Python's hooks, join() would wait for them for ever."""
         self._started: set[Background] = set()
         self._tidy_count = 0
         """The number of workers at which the ended ones are dropped.  Thousands start at once when leases are lost."""
