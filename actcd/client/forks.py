@@ -24,7 +24,7 @@ _forkable: Final[weakref.WeakValueDictionary[int, Forkable]] = weakref.WeakValue
 """By id(), because caches are mappings, which have no hash."""
 _process_id = getpid()
 """The process that they belong to."""
-_resets: Final[dict[int, tuple[threading.RLock, list[weakref.ref[Forkable]]]]] = {}
+_resets: Final[dict[int, tuple[threading.RLock, list[Forkable]]]] = {}
 """By process id: the lock of its reset, and the objects that are left.  A parent's lock may be held for ever."""
 
 
@@ -43,13 +43,17 @@ def notice_fork() -> None:
 def _reset_all() -> None:
     global _process_id  # noqa: PLW0603 - the state of the process
     process_id = getpid()
-    lock, left = _resets.setdefault(process_id, (threading.RLock(), list(reversed(_forkable.valuerefs()))))
+    lock, left = _resets.setdefault(process_id, (threading.RLock(), _newest_first()))
     with lock:  # a signal handler or finalizer that interrupts this loop completes it
         while left and _process_id != process_id:
-            if (thing := left.pop()()) is not None:
-                thing.after_fork()
+            left.pop().after_fork()
         _process_id = process_id
     _resets.clear()
+
+
+def _newest_first() -> list[Forkable]:
+    """Return the registered objects.  The list keeps a connection alive after the reset of its owner has dropped it."""
+    return [thing for reference in reversed(_forkable.valuerefs()) if (thing := reference()) is not None]
 
 
 if hasattr(os, "register_at_fork"):  # Windows has no fork

@@ -107,6 +107,19 @@ for make in (follow, grant, client.close, cache.close):
 loop.run_until_complete(client.close())
 """
 
+IDLE = """
+import warnings
+
+with Client(**options) as client, warnings.catch_warnings(record=True) as seen:
+    warnings.simplefilter("always", ResourceWarning)
+    client.put("idle", 1)
+    in_child(lambda: print(client.get("idle").text, [str(each.message) for each in seen], flush=True))
+"""
+
+
+def test_a_child_closes_the_connections_that_only_their_client_knows(secure_options):
+    assert output_of(PROLOGUE + IDLE, secure_options) == "1 []\n"
+
 
 def test_a_child_uses_nothing_of_its_parent(secure_options):
     assert output_of(PROLOGUE + BLOCKING, secure_options) == "last ['by the child', 'last']\n"
