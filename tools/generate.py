@@ -22,7 +22,7 @@ def documents() -> Mapping[Path, str]:
         REFERENCE / "settings.md": _marked("config/schema.py", reference.settings()),
         REFERENCE / "commands.md": _marked("the commands in actcd/cli/", reference.commands()),
         REFERENCE / "metrics.md": _marked("services/http/metric_families.py", reference.metrics()),
-        log_events: filled(log_events, {"rates": reference.rates()}),
+        log_events: filled(log_events, {"rates": reference.rates(), "events": reference.log_events()}),
         **page.documents(page_data.load(page_data.SPEED), page_data.load(page_data.FAULTS)),
     }
 

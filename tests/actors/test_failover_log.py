@@ -6,7 +6,7 @@ from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, T
 from actcd.actors.messages.raft import HandOver, PeerGone, Step
 from actcd.core.membership.member import Member
 from actcd.core.raft.messages import CAMPAIGN_TRANSFER, MessageType
-from actcd.daemon.logging.event_ids import EVENTS
+from actcd.daemon.logging.events import EVENT_IDS
 from tests.actors.raft_rig import leading_three, led_by_two, of_three
 from tests.unit.core.raft.nodes import message
 
@@ -38,7 +38,7 @@ def hear(raft, leader, term):
 
 def lines(raft, *fields):
     shown = [each for each in raft.dispatcher.log.entries if each["log_level"] != "debug"]
-    return [(EVENTS[each["event"]], *(each[field] for field in fields if field in each)) for each in shown]
+    return [(EVENT_IDS[each["event"]], *(each[field] for field in fields if field in each)) for each in shown]
 
 
 def test_a_dead_leader_and_its_successor_are_named(follower):

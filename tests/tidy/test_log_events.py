@@ -1,21 +1,22 @@
-"""docs/reference/log-events.md describes exactly the events that the code logs."""
+"""actcd/daemon/logging/events.py declares exactly the events that the code logs."""
 
 from __future__ import annotations
 
 import ast
 import re
+from collections import Counter
 from functools import cache
 from typing import TYPE_CHECKING
 
 from actcd.config.schema import DECLARED
 from actcd.core.log_rates import RATES
-from actcd.daemon.logging.event_ids import LIBRARY, MESSAGES
+from actcd.daemon.logging.events import LIBRARY, MESSAGES, SECTIONS
 from tests.tidy.sources import MAY_IMPORT, ROOT, modules, nodes_of, parsed
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-DOCUMENT = ROOT / "docs" / "reference" / "log-events.md"
+EVENTS = [event for events in SECTIONS.values() for event in events]
 FROZEN = ROOT / "tests" / "tidy" / "event_ids.txt"
 """Every event id that was ever given. Lines are only added."""
 LEVELS = {
@@ -84,37 +85,23 @@ def _texts(message: ast.expr, tree: ast.Module, place: str) -> Iterator[str]:
             raise AssertionError(f"{place}: a message is a literal, so that it can be searched for")
 
 
-def documented() -> list[Event]:
-    """Return message and level of every row in the document."""
-    rows = re.findall(
-        r"^\| (.+?) \| (debug|info|warn|error|fatal) (?:`[a-z0-9-]+` )?\|", DOCUMENT.read_text(), re.MULTILINE
-    )
-    return [(message, level) for message, level in rows if message not in LEVELS.values()]
+def test_every_event_is_declared_and_every_declared_one_is_logged() -> None:
+    """Operators can look up every line of the log, and the reference has no lines that never occur."""
+    declared = {(event.message, event.level) for event in EVENTS}
+    assert sorted(logged() - declared) == [], "declare each in actcd/daemon/logging/events.py"
+    assert sorted(declared - logged()) == [], "declared, but not logged. A reworded message keeps its id"
 
 
-def test_every_event_is_documented_and_every_documented_one_is_logged() -> None:
-    """Operators can look up every line of the log, and the document has no lines that never occur."""
-    events, rows = logged(), set(documented())
-    assert sorted(events - rows) == [], f"add a row for each to {DOCUMENT.relative_to(ROOT)}"
-    assert sorted(rows - events) == [], "in the document, but not logged"
-
-
-def test_no_event_is_documented_twice() -> None:
-    """Each line has a single description."""
-    rows = documented()
-    assert sorted(row for row in set(rows) if rows.count(row) > 1) == []
+def test_no_event_is_declared_twice() -> None:
+    """Each line has a single description, and each id a single message."""
+    named = [event for event in EVENTS if event.id]
+    lines = [(event.message, event.level) for event in EVENTS]
+    for names in (lines, [event.id for event in named], [event.message for event in named]):
+        assert [name for name, count in Counter(names).items() if count > 1] == []
 
 
 def test_every_warning_and_error_has_an_event_id() -> None:
-    serious = {message for message, level in logged() if level not in {"debug", "info"}}
-    assert sorted(serious - set(MESSAGES.values())) == [], (
-        "A new message needs an id in actcd/daemon/logging/event_ids.py, in tests/tidy/event_ids.txt, and in "
-        "docs/reference/log-events.md: | warn `the-id` |. A reworded one keeps its id: change its text in event_ids.py"
-    )
-    named = {message for message, _ in logged()} & set(MESSAGES.values())
-    assert sorted(MESSAGES.values()) == sorted(named), "event_ids.py has a message twice, or one that is not logged"
-    rows = re.findall(r"^\| (.+?) \| (?:info|warn|error|fatal) `([a-z0-9-]+)` \|", DOCUMENT.read_text(), re.MULTILINE)
-    assert {event: message for message, event in rows} == MESSAGES, "in the document, write: | warn `the-id` |"
+    assert [event.message for event in EVENTS if event.level not in {"debug", "info"} and not event.id] == []
 
 
 def test_event_ids_never_change() -> None:
@@ -135,8 +122,7 @@ def test_each_rate_belongs_to_an_event() -> None:
 def test_only_released_events_have_other_names_for_a_client() -> None:
     """New events call its address `remote`, and its user `user`."""
     others = {"peer", "remote_addr", "client", "client_address", "user_name", "username", "by"}
-    rows = re.findall(r"^\| (.+?) \| [a-z]+ (?:`(.+?)` )?\|(.*?)\|", DOCUMENT.read_text(), re.MULTILINE)
-    found = {event or message for message, event, fields in rows if others & set(re.findall(r"\w+", fields))}
+    found = {event.id or event.message for event in EVENTS if others & set(re.findall(r"\w+", event.fields))}
     assert found == {
         *("auth-changed", "login-failed", "user-password-empty"),
         *("connection-ended", "peer-message-refused", "request-slow", "tls-client-rejected", "tls-peer-rejected"),

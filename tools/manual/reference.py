@@ -1,4 +1,4 @@
-"""The reference of settings, commands, metrics and the log's rates, from the declarations that the program uses."""
+"""The reference of settings, commands, metrics and log events, from the declarations that the program uses."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -13,6 +13,7 @@ from actcd.cli.tools.programs import program
 from actcd.config.schema import DECLARED
 from actcd.config.setting import Setting
 from actcd.core.log_rates import RATES
+from actcd.daemon.logging.events import SECTIONS
 from actcd.services.http.metric_families import FAMILIES
 
 SETTINGS: Final = """\
@@ -95,6 +96,19 @@ def rates() -> str:
     for event, rate in sorted(RATES.items()):
         lines.append(f"| `{event}` | {rate.burst} | {rate.interval_s:g} s | {', '.join(rate.subject)} |")
     return "\n".join(lines)
+
+
+def log_events() -> str:
+    """Return a heading and a table for each section of the log's events."""
+    blocks = []
+    for title, events in SECTIONS.items():
+        lines = ["| msg | level, event | fields | meaning |", "|---|---|---|---|"]
+        for event in events:
+            level = f"{event.level} `{event.id}`" if event.id else event.level
+            cells = (event.message, level, event.fields, event.meaning)
+            lines.append("|" + "".join(f" {cell} |" if cell else " |" for cell in cells))
+        blocks += [f"## {title}", "\n".join(lines)]
+    return "\n\n".join(blocks)
 
 
 def commands() -> str:

@@ -5,7 +5,7 @@ from contextlib import suppress
 from structlog import DropEvent
 
 from actcd.core.log_rates import SUBJECTS_MAX, LogRates
-from actcd.daemon.logging.event_ids import MESSAGES
+from actcd.daemon.logging.events import MESSAGES
 from actcd.daemon.logging.rates import RateLimit
 
 
