@@ -44,6 +44,8 @@ if TYPE_CHECKING:
 _CURRENT: Final = 0
 _COMPACTED: Final = 1
 """Tokens of the queries for these revisions."""
+_RELEASING_REVISION: Final = 1
+"""A compaction at this revision removes nothing, but records in the store that the schedule may begin."""
 
 
 class _Attempt(NamedTuple):
@@ -135,14 +137,14 @@ class CompactorActor(NodeActor[CompactorMessage]):
                 assert_never(message)
 
     def _note_compacted(self, revision: int) -> None:
-        if self._keeps_history and revision == 1:
+        if self._keeps_history and revision == _RELEASING_REVISION:
             self._keeps_history = False
             self._release_history()
             self._begins_s = self._clock.monotonic_s() + self._timeout_s  # the followers must see this revision, too
         if revision > 0:
             self._is_sparing = self._keeps_history
         elif self._is_founder and self._role.is_leader and self._attempt is None:
-            self._propose(1)
+            self._propose(_RELEASING_REVISION)
 
     def _compact_if_due(self, revision: int) -> None:
         now_s = self._clock.monotonic_s()
