@@ -4,7 +4,10 @@ An extension is a subclass of ``ExtensionActor``.  It uses the store through ``s
 through ``self.node``, a ``NodeApi``.  The decorators ``page``, ``rpc``, ``stream`` and ``guard`` declare its tasks.
 """
 
-import actcd.daemon  # noqa: F401 - before any compiled module is imported
+from actcd.compiled import use_compiled
+
+use_compiled()  # before any compiled module is imported
+
 from actcd.actors.extensions.actor import ExtensionActor
 from actcd.actors.extensions.declarations import guard, page, rpc, stream
 from actcd.actors.extensions.founding import Founding, FoundingRefused

@@ -83,7 +83,7 @@ def reused_generators(samples: Any) -> bool:
 PROBES: Final = (replaced_attributes, weak_references, reused_generators)
 
 if __name__ == "__main__":
-    from actcd.daemon.process.compiled import Compiled
+    from actcd.compiled import Compiled
 
     sys.meta_path.insert(0, Compiled(Path(sys.argv[1])))
     compiled_samples = import_module("tools.hazard_samples")

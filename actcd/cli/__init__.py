@@ -1,5 +1,5 @@
 """The commands of the program ``actcd``.
 
-Commands that use compiled modules import actcd.daemon first, which loads their library.  Client commands do without,
-because that would be a fifth of their time.
+Commands that use compiled modules call use_compiled() first.  Client commands do without, because loading the library
+would be a fifth of their time.
 """

@@ -1,5 +1,5 @@
 """The process of a member: wiring, start, stop, crash."""
 
-from actcd.daemon.process.compiled import use_compiled
+from actcd.compiled import use_compiled
 
 use_compiled()  # before any compiled module is imported

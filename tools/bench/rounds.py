@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from actcd.daemon.process.compiled import ROOT, library_path
+from actcd.compiled import ROOT, library_path
 from tests.e2e import releases
 from tests.e2e.harness import Program, Server, actcd, on_threads, real_etcd, running
 from tools.bench import h2load, report

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-import actcd.daemon  # noqa: F401 - before any compiled module is imported
+from actcd.compiled import use_compiled
+
+use_compiled()  # before any compiled module is imported
+
 from actcd.cli.archive.browse import DIFF, GET, HISTORY, LIST
 from actcd.cli.archive.drill import DRILL
 from actcd.cli.archive.restore import RESTORE

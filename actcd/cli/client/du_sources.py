@@ -6,7 +6,10 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-import actcd.daemon  # noqa: F401 - before any compiled module is imported
+from actcd.compiled import use_compiled
+
+use_compiled()  # before any compiled module is imported
+
 from actcd.cli.client.connection import RANGE, SNAPSHOT, CommandClient, Method, named
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.tools.output import Progress

@@ -15,7 +15,10 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import TYPE_CHECKING, Final
 
-import actcd.daemon  # noqa: F401 - before any compiled module is imported
+from actcd.compiled import use_compiled
+
+use_compiled()  # before any compiled module is imported
+
 from actcd.cli.client import top_tables
 from actcd.cli.client.connection import CommandClient, Method
 from actcd.cli.client.du_sources import DENIED, UNIMPLEMENTED

@@ -1,3 +1,5 @@
 """The commands that start a server or check a configuration, one module each."""
 
-import actcd.daemon  # noqa: F401 - before any compiled module is imported
+from actcd.compiled import use_compiled
+
+use_compiled()  # before any compiled module is imported

@@ -1,3 +1,5 @@
 """Operations on stores and snapshots while the member does not run."""
 
-import actcd.daemon  # noqa: F401 - before any compiled module is imported
+from actcd.compiled import use_compiled
+
+use_compiled()  # before any compiled module is imported

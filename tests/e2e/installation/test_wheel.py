@@ -75,14 +75,24 @@ def zip_file(folder: Path) -> str:
     return str(folder / "actcd.zip")
 
 
-def modules_compiled(folder: Path, *environment: str) -> int:
-    """Start the actcd installed below *folder*, and return the number of compiled modules from its log."""
+def log_of_start(folder: Path, *environment: str) -> list[dict]:
+    """Start the actcd installed below *folder*, and return its log."""
     command = ("env", "-u", "ACTCD_PURE", f"PYTHONPATH={folder / 'site'}", *environment)
     program = Program("actcd", (*command, sys.executable, "-P", "-m", "actcd"))
     with running(Server(program, folder / "server", {"log-level": "info"})) as server:
         lines = [json.loads(line) for line in server.log_path.read_text().splitlines()]
     server.log_path.unlink()
+    return lines
+
+
+def modules_compiled(folder: Path, *environment: str) -> int:
+    lines = log_of_start(folder, *environment)
+    assert not warnings_of_the_library(lines)
     return next(int(line["compiled_modules"]) for line in lines if line["msg"] == "starting actcd")
+
+
+def warnings_of_the_library(lines: list[dict]) -> list[str]:
+    return [line["error"] for line in lines if line.get("event") == "compiled-modules-unusable"]
 
 
 @pytest.mark.long
@@ -105,6 +115,14 @@ def test_a_wheel_is_plain_python_without_a_compiler(tmp_path: Path) -> None:
     """Without a compiler, the wheel is plain Python, which is slower and runs on every machine."""
     assert install(tmp_path, {"CC": "no-such-compiler"}).name.endswith("-py3-none-any.whl")
     assert modules_compiled(tmp_path) == 0
+
+
+def test_a_wheel_that_was_built_plain_warns_at_a_start_that_does_not_ask_for_that(tmp_path: Path) -> None:
+    """An ordinary installation can get this wheel from the cache of pip or uv."""
+    install(tmp_path, {"ACTCD_PURE": "1"})
+    (warning,) = warnings_of_the_library(log_of_start(tmp_path))
+    assert "--no-cache-dir" in warning
+    assert modules_compiled(tmp_path, "ACTCD_PURE=1") == 0
 
 
 EXPOSED = """

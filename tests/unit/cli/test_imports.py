@@ -36,14 +36,14 @@ def imports_of(*arguments):
 @pytest.mark.long
 @pytest.mark.parametrize("name", ONE_OF_EACH_MODULE)
 def test_client_commands_import_nothing_of_the_daemon(name):
-    assert [each for each in imports_of(name, "--help") if each.startswith("actcd.daemon")] == []
+    assert [each for each in imports_of(name, "--help") if each.startswith(("actcd.daemon", "actcd.compiled"))] == []
 
 
 @pytest.mark.parametrize("command", ["get a", "endpoint health"])
 def test_calls_import_neither_the_daemon_nor_compiled_modules(command, tmp_path):
     names = imports_of(*command.split(), f"--endpoints=unix://{tmp_path}/none", "--dial-timeout=10ms")
     assert "actcd.client.blocking.caller" in names
-    assert [each for each in names if each.startswith("actcd.daemon") or each in COMPILED] == []
+    assert [each for each in names if each.startswith(("actcd.daemon", "actcd.compiled")) or each in COMPILED] == []
 
 
 @pytest.mark.long
@@ -51,7 +51,7 @@ def test_calls_import_neither_the_daemon_nor_compiled_modules(command, tmp_path)
 def test_the_library_is_loaded_before_the_first_compiled_module(command):
     """Otherwise the command runs as plain Python. The image's programs import the most before they choose one."""
     names = imports_of(*command.split(), "--help")
-    assert next(each for each in names if each in {*COMPILED, "actcd.daemon.process.compiled"}) not in COMPILED
+    assert next(each for each in names if each in {*COMPILED, "actcd.compiled"}) not in COMPILED
 
 
 @pytest.mark.long
@@ -60,4 +60,4 @@ def test_an_embedded_node_gets_the_library_whatever_its_program_has_imported_bef
     program = PROGRAM.partition("from actcd.cli")[0] + f"{earlier}; from actcd import Node"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=60, check=True)
     names = done.stdout.split()
-    assert next(each for each in names if each in {*COMPILED, "actcd.daemon.process.compiled"}) not in COMPILED
+    assert next(each for each in names if each in {*COMPILED, "actcd.compiled"}) not in COMPILED

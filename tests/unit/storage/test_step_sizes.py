@@ -8,6 +8,7 @@ from contextlib import closing
 import pytest
 from google_crc32c import extend
 
+from actcd.compiled import compiled_modules
 from actcd.core.apply.range import range_chunk, range_response
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_all, hash_compaction_steps, hash_kv_steps
@@ -16,7 +17,6 @@ from actcd.core.mvcc.watch.history import History
 from actcd.core.mvcc.watch.hub import WatchHub
 from actcd.core.mvcc.watch.streams import WatchCreate
 from actcd.core.usage.stored_versions import stored_versions
-from actcd.daemon.process.compiled import compiled_modules
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_reader import LevelDbReader, LevelDbSnapshot

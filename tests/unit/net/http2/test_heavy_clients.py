@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from actcd.daemon.process.compiled import compiled_modules
+from actcd.compiled import compiled_modules
 from actcd.net.http2 import flood_protection as guard
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import DATA, END_STREAM, ErrorCode, frame

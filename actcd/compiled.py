@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
+from functools import cache
 from hashlib import blake2b
 from importlib.machinery import EXTENSION_SUFFIXES, ExtensionFileLoader, ModuleSpec
 from pathlib import Path
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from types import ModuleType
 
-ROOT: Final = Path(__file__).parents[2]
+ROOT: Final = Path(__file__).parent
 """Directory of the package actcd."""
 PACKAGES: Final = ("actors", "client", "core", "files", "inputs", "net", "proto", "services", "storage", "wal")
 """The sources of the library: the packages of compiled modules, and all packages that they may import."""
@@ -27,6 +28,13 @@ GROUP: Final = "actcd"
 
 INIT: Final = "init_"
 """Prefix of the functions that create modules: that of ``a.b`` is ``init_a___b``."""
+
+PLAIN_MARK: Final = "actcd/plain.txt"
+"""Marks a wheel that was built with ACTCD_PURE. pip and uv cache a commit's wheel without regard to the variable."""
+_PLAIN_WHEEL: Final = (
+    "this installation was built with ACTCD_PURE=1, or taken from the cache of such a build: install it again with "
+    "pip's --force-reinstall --no-cache-dir or uv's --reinstall --no-cache, or set ACTCD_PURE=1 for the start, too"
+)
 
 
 def library_path(root: Path) -> Path:
@@ -47,6 +55,7 @@ def _sources(folder: str) -> Iterator[str]:
             yield from _sources(entry.path)
 
 
+@cache
 def use_compiled() -> None:
     """Load the modules of the hot path from the library from now on.  Call it before any of them is imported.
 
@@ -57,6 +66,8 @@ def use_compiled() -> None:
         return
     path = library_path(ROOT)
     if not path.exists():
+        if (ROOT.parent / PLAIN_MARK).exists():
+            faults.append(_PLAIN_WHEEL)
         return
     try:
         compiled = Compiled(path)
@@ -68,7 +79,7 @@ def use_compiled() -> None:
 
 
 faults: Final[list[str]] = []
-"""Reasons why an existing library could not be loaded.  They are logged later, when there is a logger."""
+"""Unexpected reasons why the library is not in use.  They are logged later, when there is a logger."""
 
 
 def compiled_modules() -> list[str]:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from actcd.daemon.process.compiled import PACKAGES, ROOT, library_path
+from actcd.compiled import PACKAGES, ROOT, library_path
 from tests.tidy.sources import EXCEPTIONS, MAY_IMPORT
 from tools import compiled, hazard_samples, hazards
 from tools.compiled import build_in_background, build_lock, missing_requirement, sources
@@ -91,7 +91,7 @@ def test_the_library_is_used(tree: Path) -> None:
     assert made == f"{library_path(tree / 'actcd')}\n"
     assert list((tree / "build").iterdir()) == []
     program = (
-        "from actcd.daemon.process import compiled; import actcd.core.tuples, actcd.core.types;"
+        "from actcd import compiled; compiled.use_compiled(); import actcd.core.tuples, actcd.core.types;"
         " print(*sorted(compiled.compiled_modules()))"
     )
     assert run(program, tree) == "actcd.core.tuples actcd.core.types\n"
@@ -117,7 +117,7 @@ def test_only_an_edit_that_changes_the_machine_code_is_compiled(tree, capfd):
     limits, tuples = tree / "core" / "edited.py", tree / "core" / "tuples.py"
     source = tuples.read_text() + "from actcd.core.edited import LIMIT\ndef limit() -> int:  # a\n    return LIMIT\n"
     program = (
-        "from actcd.daemon.process import compiled; from actcd.core import tuples;"
+        "from actcd import compiled; compiled.use_compiled(); from actcd.core import tuples;"
         " print(tuples.limit(), tuples.__name__ in compiled.compiled_modules())"
     )
 
@@ -192,7 +192,7 @@ def test_a_second_start_does_not_disturb_the_compiler(tmp_path: Path, monkeypatc
 def test_a_library_that_cannot_be_loaded_is_left_alone(tree: Path) -> None:
     """After a power failure the file may be empty. The member runs from its sources, and the log says why."""
     program = (
-        "from actcd.daemon.process import compiled; import actcd.core.types;"
+        "from actcd import compiled; compiled.use_compiled(); import actcd.core.types;"
         " print(compiled.compiled_modules(), compiled.faults)"
     )
     said = run(program, tree)
