@@ -6,14 +6,14 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 DIGITS: Final = 20
-"""The width of each field. actcd 0.2.0 accepts only digits, and takes the first 20 for the revision."""
+"""The width of each field in a stored cursor."""
 
 
 class Cursor(NamedTuple):
     revision: int
     cluster_id: int
     history_id: int
-    """A cursor of actcd 0.2.0 has 0 here and in `cluster_id`."""
+    """0 here and in `cluster_id` if the stored cursor has only a revision, as 0.2.0 wrote it."""
 
     def encode(self) -> str:
         return "".join(f"{number:0{DIGITS}}" for number in self)

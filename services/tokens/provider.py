@@ -74,7 +74,7 @@ class SimpleTokenProvider(TokenProvider):
 
     @override
     def ready_at(self, token: str) -> int:
-        # A member that is behind must not reject a new token.  Tokens of earlier releases name the next entry.
+        # A member that is behind must not reject a new token.
         return 0 if token in self._tokens else index_of(token) or 0
 
     @override

@@ -30,7 +30,8 @@ COMMANDS: Final = """\
 
 Without a command, `actcd` starts a member with its [settings](settings.md).
 Commands that are also in etcdctl have its flags and output, and work with any etcd.
-`actcd COMMAND --help` prints the same text as this page."""
+`actcd COMMAND --help` prints the same text as this page.
+A command whose output is closed before its work is done exits with 141, but `dump-db` and `dump-log` exit with 0."""
 
 COMMON_FLAGS: Final = """\
 ## Common flags
