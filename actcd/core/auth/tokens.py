@@ -2,8 +2,8 @@
 
 Entries of the log assign tokens. Each member keeps them only in memory, so they end with its process. A token consists
 of a random word from the proposal, a dot, and the index before that of the entry. This is etcd's format since 3.5.3,
-and it must be the same on all members. Earlier releases of etcd and of actcd hand out the entry's own index; that form
-is accepted, too.
+and it must be the same on all members. Earlier releases of etcd hand out the entry's own index; that form is accepted,
+too.
 
 The time is passed in as monotonic seconds. Behaviour: section Auth of the etcd v3 API.
 """
