@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from actcd.actors.extensions.api import ExtensionActor, ExtensionInfo
+from actcd.actors.extensions.actor import ExtensionActor
 from actcd.actors.extensions.backend import SupervisorBackend
+from actcd.actors.extensions.info import ExtensionInfo
 from actcd.actors.extensions.spec import ExtensionSpec
 from actcd.actors.extensions.supervisor import ExtensionSupervisor
 from actcd.actors.messages.extension_config import Configure

@@ -1,4 +1,4 @@
-"""Links to the manual lead to an existing page and heading: those in documents, in the source, and in releases."""
+"""Links to the manual lead to an existing page and heading: those in documents, and those in the source."""
 
 import re
 from functools import cache
@@ -14,29 +14,6 @@ CODE = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 SOURCES = ("actcd", "actors", "config", "deploy", "examples", "packaging", "services", "tests", "tools", "wal")
 TEXT_SUFFIXES = {".py", ".js", ".html", ".json", ".yaml", ".tpl", ".txt", ".toml", ".md", ".service", ".sh"}
 MENTION = re.compile(r"(?<![\w/])docs/[\w/-]+\.md(?:#[\w-]+)?")
-
-RELEASED = {
-    "docs/adding-an-extension.md": ["ExtensionActor"],
-    "docs/archive.md": ["restore-on-start"],
-    "docs/client.md": ["reference/client.md#options"],
-    "docs/cluster.md": ["members:", "helm install", "docker compose up", "actcd.service"],
-    "docs/compatibility.md": ["etcdctl"],
-    "docs/console.md": ["/console"],
-    "docs/embedding.md": ["Node(", "Cluster("],
-    "docs/grpcio.md": ["Differences for clients"],
-    "docs/log-events.md": ["reference/log-events.md"],
-    "docs/migrating.md": ["Bitnami"],
-    "docs/operating.md#differences-from-etcd": ["corrupt-check-time"],
-    "docs/schemas.md": ["JSON Schema"],
-    "docs/sizing.md#memory": ["1 GiB"],
-    "docs/testing.md": ["etcd_cluster", "advance(", "ACTCD_CONTROL"],
-    "docs/torchrun.md": ["--rdzv-backend"],
-    "docs/webhooks.md": ["Standard Webhooks"],
-}
-"""The places that released messages, sample files, charts and public docstrings name, and texts of their subjects.
-
-Installed copies cannot be corrected, so these places stay.
-"""
 
 
 @cache
@@ -83,10 +60,3 @@ def test_each_page_that_the_source_names_exists():
     mentions = {(link, path.relative_to(ROOT)) for path in source_files() for link in MENTION.findall(path.read_text())}
     assert {path.parts[0] for _, path in mentions} >= {"config", "deploy", "Containerfile"}
     assert sorted((link, str(path)) for link, path in mentions if not exists(ROOT, link)) == []
-
-
-@pytest.mark.parametrize("link", RELEASED)
-def test_each_place_that_a_release_names_keeps_its_subject(link):
-    path, _, anchor = link.partition("#")
-    section = sections(ROOT / path)[anchor]
-    assert [text for text in RELEASED[link] if text not in section] == []

@@ -1,4 +1,4 @@
-"""The extension of the tutorial of 0.1.0, unchanged: such extensions must keep working."""
+"""An extension that uses only messages: `handle`, `node.put` and their like, and a list of `pages`."""
 
 from dataclasses import dataclass
 

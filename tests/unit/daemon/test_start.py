@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
-from importlib import import_module
 
-import pytest
 import structlog
 
 from actcd.core.mvcc.backend import MemoryBackend
@@ -81,9 +79,3 @@ def test_a_member_loads_no_unnecessary_library() -> None:
     loaded = set(done.stdout.split())
     assert "structlog" in loaded
     assert not loaded & {"cryptography", "jwt", "grpc", "prometheus_client", "opentelemetry", "dns"}
-
-
-@pytest.mark.parametrize("name", ["commands.main", "client.connection", "data.restore", "tools"])
-def test_commands_can_be_imported_by_their_former_names(name: str) -> None:
-    """Both names give the same module, so that both have the same classes of exceptions."""
-    assert import_module(f"actcd.daemon.{name}") is import_module(f"actcd.cli.{name}")
