@@ -77,7 +77,7 @@ class PeerStatus(NamedTuple):
 
     token: int
     http_status: int
-    """0 without a response; 404 from etcd, and from actcd up to 0.4.0."""
+    """0 without a response; 404 from etcd."""
     body: bytes = b""
 
 

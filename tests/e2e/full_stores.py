@@ -27,12 +27,9 @@ def in_shell(program, files_count=256):
     return program._replace(command=("sh", "-c", f'ulimit -Sn {files_count} && exec "$@"', "sh", *program.command))
 
 
-def fill(client, *, has_small_keys=True):
-    """Put the ballast, wait until each member has it, and return its keys and values, which all differ.
-
-    Releases up to 0.8.0 count the files, so their ballast cannot have the small keys.
-    """
-    ballast = {key: b"~%d" % number for number, key in enumerate(SMALL_KEYS if has_small_keys else ())}
+def fill(client):
+    """Put the ballast, wait until each member has it, and return its keys and values, which all differ."""
+    ballast = {key: b"~%d" % number for number, key in enumerate(SMALL_KEYS)}
     puts = [Put(key, value) for key, value in ballast.items()]
     for first in range(0, len(puts), 128):
         client.txn(then=puts[first : first + 128])

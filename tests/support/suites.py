@@ -16,7 +16,7 @@ MARKS = {
     "programs": "runs a program that stores its state in etcd",
     "archive": "needs an object store, or tests archives for minutes",
     "client": "tests the Python client as it is deployed",
-    "upgrade": "needs an earlier release of actcd from git's history",
+    "upgrade": "needs the previous release of actcd from git's history",
     "reference": "needs another etcd than 3.5.1, or Go's raft",
     "extended": "is too slow for each change, or needs a program of the system",
     "e2e": "starts processes on loopback",

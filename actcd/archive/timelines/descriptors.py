@@ -2,7 +2,7 @@
 
 A writer replaces such a descriptor. Azure forbids that for an archived blob, and a write-once bucket for any object.
 There the writer adds a copy, `NAME.copies/NUMBER`, and another one whenever that has become cold. The descriptor is
-never deleted, because a crash would then lose it, and earlier releases can still have it retrieved.
+never deleted, because a crash would then lose it.
 
 A copy is read only while its descriptor is cold. So a change that must last has to replace the descriptor itself.
 All functions raise ObjectsError.

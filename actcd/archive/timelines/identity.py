@@ -112,7 +112,10 @@ def _date_text(time_ms: int) -> str:
 
 
 def set_owner(objects: Objects, lines: Sequence[Line], cluster_id: int) -> None:
-    """Name this cluster in `archive.json`, also if it is a successor: 0.1.0 compares the whole id."""
+    """Name this cluster in `archive.json`, also if it is a successor.
+
+    Origins without a cluster id mean the one that was named there, so they first get that id.
+    """
     identity = read_identity(objects)
     if identity.owner_id == cluster_id:
         return

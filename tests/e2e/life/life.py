@@ -64,10 +64,10 @@ class Life(ExitStack):
             first.append(self.return_by_snapshot)
         return first + self.chance.choices(events, k=event_count - len(first))
 
-    def run(self, events, earlier=PREVIOUS):
-        """A life with an upgrade begins with the release of the commit *earlier*."""
+    def run(self, events):
+        """A life with an upgrade begins with the previous release."""
         if self.upgrade in events:
-            released = self.site.program(release(earlier))
+            released = self.site.program(release(PREVIOUS))
             for name in "abc":
                 self.seats[name].program = released
         self.seats.found("abc")
@@ -76,7 +76,7 @@ class Life(ExitStack):
         self.seats.write_list("abc")
         if self.site.is_full:
             with self.site.client(self.listed) as client:
-                self.ballast = full_stores.fill(client, has_small_keys=self.upgrade not in events)
+                self.ballast = full_stores.fill(client)
         self._start_client()
         self.check()
         for event in events:

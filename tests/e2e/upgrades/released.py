@@ -1,4 +1,4 @@
-"""Earlier releases of actcd, from git's history. They run as plain Python, with today's dependencies."""
+"""The previous release of actcd, from git's history. It runs as plain Python, with today's dependencies."""
 
 import subprocess
 import sys
@@ -21,10 +21,8 @@ COMMITS = {
     "0.8.0": "24abcce5",
     "0.9.0": "bc0c4c1c",
 }
-"""The commit of each release, oldest first."""
+"""The commit of each release, oldest first, as in the changelog. Tests run only the last one."""
 PREVIOUS_VERSION, PREVIOUS = list(COMMITS.items())[-1]
-UNNUMBERED = ("700c587", "b7bd5fc1")
-"""Releases from before 0.1.0 that can share a cluster with this one."""
 
 
 def folder_of(commit):

@@ -15,10 +15,9 @@ from tests.e2e import layouts
 from tests.e2e.archive.restores import restore
 from tests.e2e.client import connect
 from tests.e2e.cluster import Cluster, Writer, expect_all
-from tests.e2e.data_shapes import Shape
 from tests.e2e.harness import actcd, running, wait_for
 from tests.e2e.life.life import Life
-from tests.e2e.upgrades.released import COMMITS, PREVIOUS, PREVIOUS_VERSION, folder_of, python_of, release
+from tests.e2e.upgrades.released import PREVIOUS, PREVIOUS_VERSION, folder_of, python_of, release
 
 pytestmark = [pytest.mark.e2e, pytest.mark.upgrade]
 
@@ -38,9 +37,8 @@ def answers(server):
         return layouts.answers(client)
 
 
-@pytest.mark.parametrize("version", COMMITS)
-def test_the_data_of_a_killed_member_opens_here_and_there_again(version, make_server):
-    server = make_server(release(COMMITS[version]), layouts.SETTINGS)
+def test_the_data_of_a_killed_member_opens_here_and_there_again(make_server):
+    server = make_server(release(PREVIOUS), layouts.SETTINGS)
     with connect(server.endpoint) as client:
         layouts.fill(client)
     for program in (actcd(), release(PREVIOUS)):
@@ -54,11 +52,10 @@ def test_the_data_of_a_killed_member_opens_here_and_there_again(version, make_se
         assert answers(server) == before
 
 
-@pytest.mark.parametrize("version", COMMITS)
-def test_an_archive_restores_each_revision(version, make_server, tmp_path):
+def test_an_archive_restores_each_revision(make_server, tmp_path):
     objects = Folder(tmp_path / "archive")
     extension = {"actor": "actcd.extensions.archive:ArchiveActor", "options": {"to": objects.url}}
-    server = make_server(release(COMMITS[version]), {"extensions": [extension]})
+    server = make_server(release(PREVIOUS), {"extensions": [extension]})
     with Client(server.endpoint, timeout=PATIENCE_S) as client:
         for _ in range(2):  # the second round cannot be part of the first base
             for number in range(10):
@@ -113,24 +110,3 @@ def test_a_rolling_upgrade_and_its_rollback_keep_each_write_and_event(tmp_path):
 def test_a_cluster_with_every_feature_keeps_its_archive_through_an_upgrade_and_a_rollback(tmp_path):
     with Life(tmp_path, seed=0) as life:
         life.run([life.upgrade, life.roll_back])
-
-
-def test_a_store_whose_files_exceed_the_quota_is_rolled_back_with_a_higher_one(make_server):
-    """Releases up to 0.8.0 count the files."""
-    shape, quota_bytes = Shape(200, 0, is_leased=True), 4 << 20
-    server = make_server(actcd(), {"quota-backend-bytes": quota_bytes})
-    with Client(server.endpoint, timeout=PATIENCE_S) as client:
-        shape.grant(client)
-        shape.write(client, range(shape.count_in(0.8 * quota_bytes)))
-        client.admin.defragment()
-        files_bytes = int(server.metric("actcd_store_files_bytes"))
-        assert files_bytes > quota_bytes
-        sizes_bytes = []
-        for program, limit_bytes in ((release(COMMITS["0.8.0"]), 2 * files_bytes), (actcd(), quota_bytes)):
-            server.kill()
-            server.program, server.settings = program, {"quota-backend-bytes": limit_bytes}
-            server.start()
-            client.compact(client.put("key", "value"), physical=True)
-            sizes_bytes.append(client.status()[0].data_bytes)
-        assert not client.admin.alarms()
-    assert sizes_bytes[0] > quota_bytes > sizes_bytes[1]

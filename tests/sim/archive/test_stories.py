@@ -151,7 +151,7 @@ def test_a_timeline_of_which_only_the_lock_has_not_expired_still_needs_a_choice(
 @pytest.mark.parametrize("is_idle", [False, True])
 def test_a_copy_of_the_disk_that_gets_ahead_is_not_the_default(world, monkeypatch, is_write_once, has_lock, is_idle):
     world.bucket.denies_deletes = world.bucket.denies_overwrites = is_write_once
-    if not has_lock:  # as beside a writer of 0.2.0
+    if not has_lock:  # no data may depend on it
         monkeypatch.setattr(WriterLock, "keep", lambda *_: True)
     if is_idle:
         world.rest()
