@@ -1,4 +1,4 @@
-"""Reads the annotations of extensions, also those that name what only type checkers import, and `type` aliases."""
+"""Reads the annotations of extensions, also those that name what only type checkers import."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Annotated, Any, Final, Literal, get_args, get_origin, get_type_hints
+from typing import Any, Final, Literal, get_type_hints
 
 OPTION_TYPES: Final = {"Any": Any, "Literal": Literal, "Mapping": Mapping, "Path": Path, "Sequence": Sequence}
 """The types of options that need an import, which linters move below `if TYPE_CHECKING`."""
@@ -35,18 +35,3 @@ def field_types(kind: type[Any]) -> dict[str, Any]:
             names |= vars(sys.modules[base.__module__])
         fields = SimpleNamespace(__annotations__={each.name: each.type for each in dataclasses.fields(kind)})
         return get_type_hints(fields, names, dict(vars(kind)), include_extras=True)
-
-
-def unwrapped(kind: Any) -> tuple[Any, tuple[object, ...]]:
-    """Return the type that *kind* stands for, and the metadata of `Annotated`. Its parts may be aliases again."""
-    origin = get_origin(kind) or kind
-    if origin is Annotated:
-        inner, metadata = unwrapped(get_args(kind)[0])
-        return inner, (*metadata, *get_args(kind)[1:])
-    if type(origin).__name__ != "TypeAliasType":  # Python 3.11 lacks the class
-        return kind, ()
-    arguments = dict(zip(origin.__type_params__, get_args(kind), strict=False))
-    value = origin.__value__
-    if variables := getattr(value, "__parameters__", ()):
-        value = value[tuple(arguments.get(each, Any) for each in variables)]
-    return unwrapped(value)

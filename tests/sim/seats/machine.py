@@ -123,7 +123,9 @@ class Machine:
 
     def report(self, state, note="", member_id=0, cluster_id=0):
         member_id = self.future_id() if state is State.EMPTY else member_id
-        report = Report(self.name, self.settings.members, state, member_id, SERVER_VERSION, cluster_id, note)
+        report = Report(
+            self.name, self.settings.members, state, member_id, SERVER_VERSION, note=note, cluster_id=cluster_id
+        )
         return report._replace(former_cluster_id=self.disk.former_cluster_id if self.disk else 0)
 
     def future_id(self):

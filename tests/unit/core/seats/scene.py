@@ -71,7 +71,7 @@ class Scene:
         self.answers = {name: Report(name, self.listed, State.EMPTY, 1000 + ord(name), "3.7.4") for name in listed}
         for each in stored:
             self.answers[each.name] = Report(
-                each.name, self.listed, State.MEMBER, each.id, "3.7.4", CLUSTER, members=stored, log=log
+                each.name, self.listed, State.MEMBER, each.id, "3.7.4", cluster_id=CLUSTER, members=stored, log=log
             )
         self.memory, self.now_s, self.connected, self.policy = Memory(), 0.0, set(), USUAL
 
