@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.config.config_warnings import nearest
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.flags import FLAG_NAMES, variable_of
+from actcd.inputs.files import as_text
 from actcd.inputs.paths import read_path
 
 if TYPE_CHECKING:
@@ -44,15 +45,16 @@ def password_source(environ: Mapping[str, str]) -> str:
     return environ.get(_PASSWORD_FILE) or (PASSWORD_IN_VARIABLE if environ.get(PASSWORD) else "")
 
 
-def with_files_read(environ: Mapping[str, str], read_text: Callable[[str], str]) -> dict[str, str]:
+def with_files_read(environ: Mapping[str, str], read_bytes: Callable[[str], bytes]) -> dict[str, str]:
     """Replace each NAME_FILE by NAME with the file's text, except for the password.  Raises ConfigError."""
     found = dict(environ)
     for name in sorted({*_SETTINGS, *_UNSUPPORTED, _ALLOW_NONE}):
         if (variable := f"{name}_FILE") not in _SETTINGS and (path := found.pop(variable, "")):
             try:
-                found[name] = read_text(read_path(path, is_written=False)).strip()
-            except (OSError, ValueError) as error:
-                raise ConfigError((Fault(variable, None, f"{variable} cannot be read: {error}"),)) from error
+                found[name] = as_text(read_bytes(read_path(path, is_written=False))).strip()
+            except OSError as error:
+                reason = f"{variable} cannot be read: {path}: {error.strerror}"
+                raise ConfigError((Fault(variable, None, reason),)) from error
     return found
 
 

@@ -1,12 +1,13 @@
 """Parses the configuration file, YAML or JSON, into values by setting.
 
 This module knows the file's structure: the objects, their keys, null values and unknown keys.  Values stay as the
-parser returned them; load.py converts them by type.  Any text gives values and faults, never an exception.
+parser returned them; load.py converts them by type.  Any content gives values and faults, never an exception.
 """
 
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple
 
 import yaml
@@ -44,19 +45,19 @@ class FileValues(NamedTuple):
     requests: tuple[Request, ...] = ()
 
 
-def read_file(text: str) -> FileValues:
-    """Read the text of a configuration file."""
+def read_file(content: bytes) -> FileValues:
+    """Read a configuration file, whose encoding the parsers determine."""
     notes: list[ConfigWarning] = []
     try:
-        root = _parse(text, notes)
+        root = _parse(content, notes)
     except BadValue as error:
-        return FileValues({}, (Fault("", None, f"{error}{_hint(text)}"),))
-    if root in (None, {}) and "#" not in text:  # the result of a failed template, or of an editor on a full disk
+        return FileValues({}, (Fault("", None, str(error)),))
+    if root in (None, {}) and b"#" not in content:  # the result of a failed template, or of an editor on a full disk
         return FileValues({}, (Fault("", None, _EMPTY),))
     if root is None:
         return FileValues({}, notes=(NO_SETTING,))
     if not isinstance(root, dict):
-        reason = f"the configuration file must hold keys and values at its top{_hint(text)}"
+        reason = "the configuration file must hold keys and values at its top"
         return FileValues({}, (Fault("", None, reason),))
     by_name: dict[str, object] = {}
     faults: list[Fault] = []
@@ -66,7 +67,7 @@ def read_file(text: str) -> FileValues:
     valueless = tuple(name for name, value in by_name.items() if value is None)
     by_name = {name: value for name, value in by_name.items() if value is not None}
     unknown = [str(note.fields["key"]) for note in notes if note.text == UNKNOWN_KEY]
-    documents = list(nodes_of(text))
+    documents = list(nodes_of(content))
     faults += lost_settings(documents, unknown)
     if ROOT_PASSWORD_FILE not in by_name:
         faults += lost_root_password(unknown, 0.66)
@@ -96,44 +97,33 @@ def _text_of(node: yaml.Node) -> str:
     return "..." if node.value else ""
 
 
-def with_lines(faults: tuple[Fault, ...], text: str) -> tuple[Fault, ...]:
-    """Return *faults* with the lines of their keys in *text*, as far as it has them."""
+def with_lines(faults: tuple[Fault, ...], content: bytes) -> tuple[Fault, ...]:
+    """Return *faults* with the lines of their keys in *content*, as far as it has them."""
     if not all(fault.key for fault in faults):
         return faults  # the text cannot be parsed, and the parser's message has the line
-    root = first_node(text)
+    root = first_node(content)
     return tuple(
         fault._replace(line=fault.line or line_of(root, (*fault.key.split("."), *fault.inside))) for fault in faults
     )
 
 
-def _hint(text: str) -> str:
-    """Return a remark on the first trace of copying from a web page, which the parser's errors do not name."""
-    for line_number, line in enumerate(text.splitlines(), 1):
-        if "\N{NO-BREAK SPACE}" in line.partition("#")[0]:
-            return f" (line {line_number} has a no-break space, U+00A0: replace it by a space)"
-        if line.startswith("```"):
-            return f" (line {line_number} is a Markdown fence: remove it)"
-    return ""
-
-
-def _parse(text: str, notes: list[ConfigWarning]) -> object:
-    if text.lstrip().startswith("{"):
-        try:
-            return json.loads(text, parse_float=number)  # YAML accepts most JSON, but not tabs before a key
-        except (ValueError, RecursionError):
-            pass  # not JSON, so the error message of the YAML parser is more useful
+def _parse(content: bytes, notes: list[ConfigWarning]) -> object:
+    with suppress(ValueError, RecursionError):  # the error message of the YAML parser is more useful
+        return json.loads(content, parse_float=number)  # YAML accepts most JSON, but not tabs before a key
     try:
-        return _load_yaml(text, notes)
+        return _load_yaml(content, notes)
+    except yaml.reader.ReaderError as error:
+        raise BadValue(f"the file is not UTF-8 text: {error.reason}, at byte {error.position}") from error
     except yaml.MarkedYAMLError as error:
-        lines = len(text.splitlines())  # the end of the text counts as another one
+        lines = len(content.splitlines())  # the end of the text counts as another one
         line = "" if error.problem_mark is None else f"line {min(error.problem_mark.line + 1, lines)}: "
         raise BadValue(f"error converting YAML to JSON: yaml: {line}{error.problem}") from error
     except (yaml.YAMLError, ValueError, RecursionError) as error:
         raise BadValue(f"error converting YAML to JSON: yaml: {error}") from error
 
 
-def _load_yaml(text: str, notes: list[ConfigWarning]) -> object:
-    document = parse_yaml(text)
+def _load_yaml(content: bytes, notes: list[ConfigWarning]) -> object:
+    document = parse_yaml(content)
     for key, line in document.repeated:
         notes.append(ConfigWarning("warning", REPEATED_KEY, {"key": key, "line": line}))
     if document.more:

@@ -38,10 +38,10 @@ class Document(NamedTuple):
     """Whether another document with content follows."""
 
 
-def parse_yaml(text: str) -> Document:
-    """Parse *text*; raise YAMLError, ValueError or RecursionError."""
-    _check_size(text)
-    loader = _Loader(text)
+def parse_yaml(content: bytes) -> Document:
+    """Parse *content*; raise YAMLError, ValueError or RecursionError."""
+    _check_size(content)
+    loader = _Loader(content)
     loader.repeated = []
     try:
         data = loader.get_data() if loader.check_data() else None
@@ -50,16 +50,16 @@ def parse_yaml(text: str) -> Document:
         loader.dispose()
 
 
-def first_node(text: str) -> yaml.Node | None:
-    """Return the tree of the first document, which has the places of its values; None if *text* is not YAML."""
-    return next(nodes_of(text), None)
+def first_node(content: bytes) -> yaml.Node | None:
+    """Return the tree of the first document, which has the places of its values; None if it is not YAML."""
+    return next(nodes_of(content), None)
 
 
-def nodes_of(text: str) -> Iterator[yaml.Node]:
+def nodes_of(content: bytes) -> Iterator[yaml.Node]:
     """Yield the tree of each document, up to the first error."""
     with suppress(yaml.YAMLError, ValueError, RecursionError):
-        _check_size(text)
-        yield from yaml.compose_all(text, _Loader)
+        _check_size(content)
+        yield from yaml.compose_all(content, _Loader)
 
 
 def line_of(node: yaml.Node | None, path: tuple[str | int, ...]) -> int:
@@ -97,13 +97,13 @@ def number(text: str) -> float:
     return int(value) if math.isfinite(value) and value.is_integer() else value
 
 
-def _check_size(text: str) -> None:
-    """Raise ValueError if the data in *text* is too deep or too large.  This reads only events, and expands nothing."""
+def _check_size(content: bytes) -> None:
+    """Raise ValueError if the data is too deep or too large.  This reads only events, and expands nothing."""
     sizes: dict[str | None, int] = {}
     unfinished: list[tuple[str | None, int]] = []
     size = aliased = 0
     with suppress(yaml.YAMLError):  # the loader reports it
-        for event in yaml.parse(text, _Loader):
+        for event in yaml.parse(content, _Loader):
             if isinstance(event, yaml.CollectionStartEvent):
                 unfinished.append((event.anchor, size))
                 size += 1

@@ -230,7 +230,7 @@ class Node(ManagedServer):
     def _load(self) -> Loaded:
         values = self.settings()
         machine = THIS_MACHINE._replace(
-            read_text=lambda _path: json.dumps(values), working_dir=lambda: self._working_dir
+            read_bytes=lambda _path: json.dumps(values).encode(), working_dir=lambda: self._working_dir
         )
         loaded = load_file("settings", machine)
         # Unknown settings are ignored in a file, but are errors in a program.

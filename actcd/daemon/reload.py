@@ -69,7 +69,7 @@ class Check(Protocol):
 class Reading(NamedTuple):
     """The state of the files that a start reads."""
 
-    text: str | None
+    content: bytes | None
     """None if the file cannot be read."""
     option_files: Sequence[Mapping[Path, bytes | None]]
     """The files of each extension."""
@@ -90,12 +90,12 @@ class ConfigFile(NamedTuple):
     """Needs no check, because the member has started with it."""
 
     def read(self) -> Reading:
-        text = None
+        content = None
         with suppress(OSError, ValueError):
-            text = self.machine.read_text(self.path) if self.path else ""
+            content = self.machine.read_bytes(self.path) if self.path else b""
         files = [each.current_files() for each in self.extensions]
         logs = [each.required_log for each in self.extensions if each.required_log]
-        return Reading(text, files, stamps(self.loaded.config, self.modules, logs))
+        return Reading(content, files, stamps(self.loaded.config, self.modules, logs))
 
 
 def followed_file(path: str, loaded: Loaded, arguments: Sequence[str]) -> ConfigFile | None:
@@ -198,17 +198,17 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         if is_asked or (is_settled and self._seen != self._handled):
             is_known = self._handled is None and self._seen == self._file.at_start and not is_asked
             self._handled, self._logged = self._seen, ("", "") if is_asked else self._logged
-            self._load(self._seen.text, is_asked=is_asked)
+            self._load(self._seen.content, is_asked=is_asked)
             if not is_known or self._load_fault or self._is_checking or self._file.loaded.config != config:
-                self._check_changes(self._seen.text)
+                self._check_changes(self._seen.content)
         elif is_settled and load_fault and self._polls_count % RETRY_POLLS == 0:
-            self._load(self._seen.text, is_asked=False)
+            self._load(self._seen.content, is_asked=False)
             if not self._load_fault:
-                self._check_changes(self._seen.text)
+                self._check_changes(self._seen.content)
         self._follow_check()
 
-    def _check_changes(self, text: str | None) -> None:
-        reading = self._file.read()._replace(text=text)  # the new settings may name other files
+    def _check_changes(self, content: bytes | None) -> None:
+        reading = self._file.read()._replace(content=content)  # the new settings may name other files
         if not self._load_fault:
             reading = reading._replace(option_files=[each.files for each in self._file.extensions])
         self._handled, self._seen, self._is_checking = reading, reading, True
@@ -226,13 +226,13 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
             self.teardown()
             self._conclude(f"check-config has not ended within {RECHECK_POLLS * POLL_INTERVAL_S:.0f} s")
 
-    def _load(self, text: str | None, *, is_asked: bool) -> None:
+    def _load(self, content: bytes | None, *, is_asked: bool) -> None:
         file = self._file
         if not file.path:
             return
         try:
             loaded = load_file(
-                file.path, file.machine if text is None else file.machine._replace(read_text=lambda _: text)
+                file.path, file.machine if content is None else file.machine._replace(read_bytes=lambda _: content)
             )
             extensions = find_extensions(loaded.config.own.extensions, file.extensions)
             open_logs = {each.required_log for each in file.extensions}

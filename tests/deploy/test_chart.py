@@ -484,7 +484,7 @@ def test_only_new_data_is_compacted_without_being_asked(release):
 @pytest.mark.parametrize(("values", "spares"), [("replicas=3", True), ("config.auto-compaction-retention=8h", False)])
 def test_a_rendered_chart_spares_old_data_unless_asked(values, spares):
     (config,) = of_kind("ConfigMap", rendered(values))
-    machine = THIS_MACHINE._replace(read_text=lambda _path: config["data"]["actcd.yaml"])
+    machine = THIS_MACHINE._replace(read_bytes=lambda _path: config["data"]["actcd.yaml"].encode())
     assert load_file("file", machine).config.own.auto_compaction_spares_old_data is spares
 
 
@@ -518,7 +518,7 @@ def test_a_rendered_chart_creates_the_password_once(release, plane, earlier):
 
 def test_compaction_can_be_turned_off():
     (config,) = of_kind("ConfigMap", rendered("config.auto-compaction-retention=0"))
-    machine = THIS_MACHINE._replace(read_text=lambda _path: config["data"]["actcd.yaml"])
+    machine = THIS_MACHINE._replace(read_bytes=lambda _path: config["data"]["actcd.yaml"].encode())
     assert load_file("file", machine).config.clustering.auto_compaction_retention == "0"
 
 

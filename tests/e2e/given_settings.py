@@ -20,7 +20,9 @@ def as_file(settings):
 
 
 def as_config(settings):
-    return load_file("settings", THIS_MACHINE._replace(read_text=lambda _: json.dumps(as_file(settings)))).config
+    return load_file(
+        "settings", THIS_MACHINE._replace(read_bytes=lambda _: json.dumps(as_file(settings)).encode())
+    ).config
 
 
 def as_flags(settings):

@@ -98,4 +98,4 @@ def test_the_authority_of_a_webhook_needs_tls(tmp_path):
 def test_a_keyword_that_an_inline_schema_repeats_is_refused():
     text = "extensions: [{actor: 'a:B', options: {schema: {required: [a], required: [b]}}}]"
     with pytest.raises(ConfigError, match="required twice"):
-        load_file("file", SystemInfo(lambda _path: text, lambda: None))
+        load_file("file", SystemInfo(lambda _path: text.encode(), lambda: None))

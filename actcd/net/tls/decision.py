@@ -150,7 +150,7 @@ def authorities_in(content: bytes) -> Authorities:
     """Return the certificates in a PEM file.  Raises ValueError, and Rejected if none can be parsed."""
     found = blocks(content, CERTIFICATE)
     if not found:
-        raise ValueError("the file has no certificate in PEM form")
+        raise ValueError("the file has no certificate in PEM form, or is not UTF-8 text")
     authorities = Authorities(found)
     if not any(authorities.parsed()):
         Certificate(found[0])  # raises the reason

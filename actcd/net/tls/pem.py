@@ -78,10 +78,10 @@ class Pair(NamedTuple):
     def _fault(self) -> str:
         """Return why the pair cannot be loaded; empty if that is not known."""
         if not blocks(self.certificate, CERTIFICATE):
-            return "the certificate is not in PEM form"
+            return "the certificate is not in PEM form, or is not UTF-8 text"
         keys = [match.group() for match in _BLOCK.finditer(self.key) if match[1].endswith(b"PRIVATE KEY")]
         if not keys:
-            return "the key is not a private key in PEM form"
+            return "the key is not a private key in PEM form, or is not UTF-8 text"
         if b"ENCRYPTED" in keys[0]:
             return "the key is encrypted with a passphrase"
         try:

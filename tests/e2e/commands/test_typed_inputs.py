@@ -44,14 +44,14 @@ def shell(line, folder, given=b"", **environ):
     return ended.returncode, said
 
 
-def in_utf_16(path):
-    path.write_bytes(path.read_text().replace("\n", "\r\n").encode("utf-16"))
+def as_on_windows(path):
+    path.write_bytes(path.read_text().replace("\n", "\r\n").encode("utf-8-sig"))
     return str(path)
 
 
 @pytest.fixture
 def as_root(tmp_path):
-    """Runs a line as root of a member whose files are all in UTF-16."""
+    """Runs a line as root of a member whose files all have byte order marks and CRLF."""
     authority = Authority(tmp_path)
     pair = authority.issue("member")
     (tmp_path / "password").write_text("secret \n")
@@ -59,8 +59,8 @@ def as_root(tmp_path):
     server = Server(actcd(), tmp_path / "member")
     secure = Server(actcd(), tmp_path / "unused")
     server.settings = {
-        "client-transport-security": {key: in_utf_16(path) for key, path in tls.items()},
-        "initial-root-password-file": in_utf_16(tmp_path / "password"),
+        "client-transport-security": {key: as_on_windows(path) for key, path in tls.items()},
+        "initial-root-password-file": as_on_windows(tmp_path / "password"),
         "bcrypt-cost": 4,
         "listen-client-urls": f"http://{server.endpoint},https://{secure.endpoint}",
     }
@@ -71,7 +71,7 @@ def as_root(tmp_path):
     secure.close()
 
 
-def test_files_in_utf_16_and_pipes_work_for_tls_and_passwords(as_root):
+def test_files_from_windows_and_pipes_work_for_tls_and_passwords(as_root):
     pipes = "--cacert <(cat ca.pem) --cert <(cat member.pem) --key <(cat member.key)"
     assert as_root(f"actcd put k v {pipes}") == (0, "OK\n")
     assert as_root("actcd user passwd root --interactive=false < password && actcd get k")[0] == 0

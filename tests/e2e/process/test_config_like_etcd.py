@@ -82,7 +82,7 @@ def test_invalid_arguments_fail_as_in_etcd(arguments: list[str], environ: dict[s
     Launchers, operators and search engines know both.
     """
     exit_code, reason = said_by_etcd(arguments, environ, tmp_path)
-    ours = parse(arguments, environ, SystemInfo(lambda path: Path(path).read_text("utf-8"), lambda: None))
+    ours = parse(arguments, environ, SystemInfo(lambda path: Path(path).read_bytes(), lambda: None))
     assert isinstance(ours, Refused)
     assert ours.exit_code == exit_code
     assert any(reason in line for line in ours.lines), (reason, ours.lines)

@@ -16,7 +16,6 @@ import pytest
 
 from actcd.cli.commands.arguments import Refused, parse
 from actcd.config.effective import effective_config
-from actcd.config.file import read_file
 from actcd.config.load import SystemInfo
 from tests.e2e.config_table import FILES, FLAGS, REFUSED
 from tests.e2e.releases import missing, tool
@@ -60,7 +59,7 @@ def changes(settings: dict[str, Any] | None, defaults: dict[str, Any]) -> dict[s
 
 
 def read_by_us(arguments: list[str]) -> dict[str, Any] | None:
-    read = parse(arguments, {}, SystemInfo(lambda path: Path(path).read_bytes().decode("utf-8-sig"), lambda: None))
+    read = parse(arguments, {}, SystemInfo(lambda path: Path(path).read_bytes(), lambda: None))
     return None if isinstance(read, Refused) else effective_config(read.config)
 
 
@@ -91,14 +90,6 @@ def test_a_file_has_the_settings_that_etcd_reads(text: str, tmp_path: Path) -> N
     """Every form that etcd accepts is accepted with the same result, and every other form is refused."""
     (tmp_path / "etcd.yaml").write_bytes(text.encode())
     assert changes(read_by_us(["--config-file", str(tmp_path / "etcd.yaml")]), DEFAULTS) == (FILES | OUR_OWN)[text]
-
-
-@pytest.mark.parametrize(
-    ("text", "hint"),
-    [("# a\nname:\xa0a", "line 2 has a no-break space"), ("```yaml\nname: a\n```", "line 1 is a Markdown fence")],
-)
-def test_the_error_names_traces_of_copying_from_a_web_page(text: str, hint: str) -> None:
-    assert hint in str(read_file(text).faults)
 
 
 @pytest.mark.parametrize("flag", FLAGS)

@@ -73,13 +73,13 @@ def levels(first, pattern):
 )
 def test_a_file_that_expands_beyond_the_limit_is_refused(text, reason):
     began_s = time.thread_time()
-    [fault] = read_file(text).faults
+    [fault] = read_file(text.encode()).faults
     assert reason in str(fault)
     assert time.thread_time() - began_s < 5.0
 
 
 def test_ordinary_aliases_work():
-    found = read_file("listen-client-urls: &urls http://127.0.0.1:1\nadvertise-client-urls: *urls")
+    found = read_file(b"listen-client-urls: &urls http://127.0.0.1:1\nadvertise-client-urls: *urls")
     assert found.by_name["advertise-client-urls"] == "http://127.0.0.1:1"
 
 

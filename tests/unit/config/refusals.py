@@ -7,7 +7,7 @@ from actcd.config.errors import ConfigError
 from actcd.config.flags import read_flags
 from actcd.config.load import SystemInfo, load
 
-MACHINE = SystemInfo(read_text=lambda _path: "", default_host=lambda: None)
+MACHINE = SystemInfo(read_bytes=lambda _path: b"", default_host=lambda: None)
 
 
 def checked(*arguments: object, **environ: str) -> Report:

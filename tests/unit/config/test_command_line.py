@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
     from actcd.cli.commands.arguments import Report
 
-MACHINE = SystemInfo(read_text=lambda _path: "", default_host=lambda: None)
+MACHINE = SystemInfo(read_bytes=lambda _path: b"", default_host=lambda: None)
 
 
 def test_no_words_start_a_server_with_the_defaults() -> None:
@@ -105,7 +105,7 @@ def test_the_grpc_proxy_reads_its_own_flags() -> None:
 )
 def test_old_proxies_are_led_to_the_grpc_proxy(text: str, proxy: str) -> None:
     """Old files say on and off, which YAML reads as booleans. A proxy must not start as a member."""
-    machine = SystemInfo(read_text=lambda _path: text, default_host=lambda: None)
+    machine = SystemInfo(read_bytes=lambda _path: text.encode(), default_host=lambda: None)
     command = parse(["--config-file=f"], {}, machine)
     if proxy:
         assert isinstance(command, RunOldProxy)
@@ -272,7 +272,7 @@ def test_the_file_of_all_members_can_be_checked_on_another_machine(tmp_path):
 
 
 def test_a_member_does_not_start_if_it_would_ignore_the_root_password():
-    machine = SystemInfo(read_text=lambda _path: "name: a", default_host=lambda: None)
+    machine = SystemInfo(read_bytes=lambda _path: b"name: a", default_host=lambda: None)
     assert "authentication" in parse([], {"ETCD_INITIAL_ROOT_PASSWORD": "p"}, machine).lines[0]
     assert "authentication" in parse(["--config-file=f", "--initial-root-password-file=p"], {}, machine).lines[0]
     assert isinstance(parse([], {"ETCD_ROOT_PASSWORD_FILE": "p"}, machine), RunServer)
@@ -316,14 +316,6 @@ def test_check_config_of_a_missing_file(tmp_path: Path) -> None:
     report = checked(tmp_path / "none")
     assert report.exit_code == 1
     assert report.lines[0].endswith(f"open {tmp_path / 'none'}: no such file or directory")
-
-
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_files_of_every_editor_are_read(tmp_path: Path, encoding: str) -> None:
-    """Editors on Windows write byte-order marks, and UTF-16 as "Unicode"."""
-    file = tmp_path / "etcd.yaml"
-    file.write_text("name: josé\n", encoding)
-    assert THIS_MACHINE.read_text(str(file)).strip() == "name: josé"
 
 
 @pytest.mark.parametrize(("data_dir", "exit_code"), [("a", 0), ("jos\u00e9", 1)])

@@ -20,7 +20,9 @@ SCHEMA = json.loads((CHART / "values.schema.json").read_text())
 
 
 def loaded(path, host_name):
-    return load_file(str(ROOT / path), SystemInfo(lambda file: Path(file).read_text(), lambda: None, lambda: host_name))
+    return load_file(
+        str(ROOT / path), SystemInfo(lambda file: Path(file).read_bytes(), lambda: None, lambda: host_name)
+    )
 
 
 @pytest.mark.parametrize(

@@ -16,13 +16,13 @@ OPEN = "ALLOW_NONE_AUTHENTICATION=yes"
 def machine(environ, volumes=(), files=None, working_dir="/"):
     files = files or {}
 
-    def read_text(path):
+    def read_bytes(path):
         if path not in files:
             raise FileNotFoundError(path)
-        return files[path]
+        return files[path].encode()
 
     container = Container(environ, frozenset({"/", "/var/lib/actcd", *volumes}), files.__contains__, working_dir)
-    return SystemInfo(read_text, lambda: None, container=container)
+    return SystemInfo(read_bytes, lambda: None, container=container)
 
 
 def loaded(words="", **container):

@@ -9,7 +9,7 @@ from actcd.core.usage.limits import Limit
 
 
 def limits_in(text):
-    return load_file("file", SystemInfo(lambda _path: text, lambda: None)).config.own.limits
+    return load_file("file", SystemInfo(lambda _path: text.encode(), lambda: None)).config.own.limits
 
 
 def test_each_kind_of_limit():

@@ -74,7 +74,7 @@ SIGNED = f"expected a whole number from {-(2**63)} to {2**63 - 1}"
 
 
 def machine(file: str = "", host: str | None = None) -> SystemInfo:
-    return SystemInfo(read_text=lambda _path: file, default_host=lambda: host)
+    return SystemInfo(read_bytes=lambda _path: file.encode(), default_host=lambda: host)
 
 
 def loaded(
@@ -315,23 +315,15 @@ def test_bad_files_are_refused(file: str, line: str) -> None:
     assert refusal.exit_code == 1
 
 
-@pytest.mark.parametrize(
-    ("error", "line"),
-    [
-        (FileNotFoundError(2, "No such file or directory"), "open given.yaml: no such file or directory"),
-        (UnicodeDecodeError("utf-8", b"\xff", 0, 1, "invalid start byte"), "the file is not UTF-8 text: "),
-    ],
-)
-def test_a_file_that_cannot_be_read_is_refused(error: Exception, line: str) -> None:
+def test_a_file_that_cannot_be_read_is_refused() -> None:
     """The error names the file and the reason."""
 
-    def fail(_path: str) -> str:
-        raise error
+    def fail(_path: str) -> bytes:
+        raise FileNotFoundError(2, "No such file or directory")
 
     with pytest.raises(ConfigError) as caught:
         load(read_flags(["--config-file=given.yaml"]), {}, SystemInfo(fail, lambda: None))
-    assert line in str(caught.value)
-    assert "given.yaml" in str(caught.value)
+    assert "open given.yaml: no such file or directory" in str(caught.value)
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ ENTRY = "extensions:\n- actor: a:B\n"
     ],
 )
 def test_each_setting_is_protected(key, text, cause):
-    (fault,) = read_file(text.replace("KEY", key).replace("SHORT", key[:-1])).faults
+    (fault,) = read_file(text.replace("KEY", key).replace("SHORT", key[:-1]).encode()).faults
     assert cause.replace("KEY", key) in str(fault)
 
 
@@ -37,7 +37,7 @@ def test_each_setting_is_protected(key, text, cause):
     ],
 )
 def test_no_part_of_an_entry_is_lost(text, cause):
-    (fault,) = read_file(ENTRY + text).faults
+    (fault,) = read_file((ENTRY + text).encode()).faults
     assert cause in str(fault)
 
 
@@ -58,4 +58,4 @@ def test_no_part_of_an_entry_is_lost(text, cause):
     ],
 )
 def test_innocent_files_pass(text):
-    assert read_file(text).faults == ()
+    assert read_file(text.encode()).faults == ()

@@ -15,7 +15,7 @@ SIDES = pytest.mark.parametrize(("side", "start"), [("client", ""), ("peer", "pe
 
 
 def started(text, *flags, host_name="a", **environ):
-    machine = SystemInfo(lambda _path: text, lambda: None, lambda: host_name)
+    machine = SystemInfo(lambda _path: text.encode(), lambda: None, lambda: host_name)
     return parse([*["--config-file=f"] * (text is not None), *flags], environ, machine)
 
 

@@ -16,7 +16,7 @@ SINGLE_NODE = SAMPLE.with_name("single-node.yaml")
 
 
 def machine_with(text: str) -> SystemInfo:
-    return SystemInfo(read_text=lambda _path: text, default_host=lambda: None)
+    return SystemInfo(read_bytes=lambda _path: text.encode(), default_host=lambda: None)
 
 
 def uncommented() -> str:
@@ -34,14 +34,14 @@ def test_sample_loads_as_the_defaults(text: str) -> None:
 
 
 def test_sample_holds_every_key() -> None:
-    values = read_file(uncommented())
+    values = read_file(uncommented().encode())
     assert values.by_name.keys() == {each.setting.name for each in DECLARED if each.setting.file_path}
     assert values.faults == ()
 
 
 def test_single_node_file_loads_without_a_warning() -> None:
     """The first file that new users start causes no warnings."""
-    loaded = load_file(str(SINGLE_NODE), SystemInfo(lambda path: Path(path).read_text("utf-8"), lambda: None))
+    loaded = load_file(str(SINGLE_NODE), SystemInfo(lambda path: Path(path).read_bytes(), lambda: None))
     assert loaded.notes == ()
     assert loaded.config.member.data_dir == "default.etcd"
     assert [(url.host, url.port) for url in loaded.config.member.listen_client_urls] == [("127.0.0.1", 2379)]

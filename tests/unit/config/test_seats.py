@@ -11,7 +11,7 @@ PLAIN = LIST.replace("https", "http")
 
 
 def loaded(text, host="a", flags=None, environ=None):
-    machine = SystemInfo(lambda _path: text, lambda: None, lambda: host)
+    machine = SystemInfo(lambda _path: text.encode(), lambda: None, lambda: host)
     return load(FlagValues({"config-file": "f", **(flags or {})}), environ or {}, machine).config
 
 

@@ -11,7 +11,7 @@ from actcd.config.validation import validate_bootstrap
 from actcd.core.membership.member import Member
 
 FOLDER = Path(__file__).resolve().parents[3] / "config" / "three-node"
-MACHINE = SystemInfo(read_text=lambda path: Path(path).read_text(), default_host=lambda: None)
+MACHINE = SystemInfo(read_bytes=lambda path: Path(path).read_bytes(), default_host=lambda: None)
 CONFIGS = [load_file(str(path), MACHINE).config for path in sorted(FOLDER.glob("*.yaml"))]
 
 

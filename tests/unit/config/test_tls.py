@@ -105,7 +105,7 @@ peer-transport-security:
   skip-client-san-verification: true
 cipher-suites: [TLS_AES_128_GCM_SHA256]
 """
-    machine = MACHINE.__class__(read_text=lambda _: text, default_host=lambda: None)
+    machine = MACHINE.__class__(read_bytes=lambda _: text.encode(), default_host=lambda: None)
     config = load_file("x", machine).config
     assert peers_side(config) == ("peer-", "c", "k", "cc", "ck", "ca", True, "crl", ("a", "b"), (), True, False)
     assert openssl_suites(config) == ()

@@ -22,7 +22,7 @@ SHOP = Spec(dns=("shop.test",))
     ],
     ids=lambda row: row.title,
 )
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_the_receiver_is_verified(row, encoding, tmp_path):
     made = make(row)
     (tmp_path / "ca.pem").write_text(made.authorities.decode(), encoding)

@@ -40,7 +40,7 @@ class Entry(NamedTuple):
 
 def loaded(text="", flags=(), environ=None):
     """Load a member's flags and variables, or else a file with *text*."""
-    machine = THIS_MACHINE._replace(read_text=lambda _path: text, default_host=lambda: None)
+    machine = THIS_MACHINE._replace(read_bytes=lambda _path: text.encode(), default_host=lambda: None)
     return load(read_flags(["--config-file=actcd.yaml"] if text else flags), environ or {}, machine)
 
 

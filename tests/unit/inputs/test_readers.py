@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+import yaml
 
 from actcd.cli.client.program import run as run_client
 from actcd.cli.commands.arguments import parse
@@ -163,10 +164,9 @@ def test_an_impossible_user_name_has_no_home():
     assert "home folder is not known" in paths.path_fault("~a\0b/x")
 
 
-def test_binary_content_that_begins_like_utf_16_is_unchanged_and_is_no_seed_file():
-    Path("file").write_bytes(content := b"\xff\xfe\x00")
-    assert files.read_utf8("file") == content
-    with pytest.raises(ValueError, match="file is not text in UTF-8 or UTF-16"):
+def test_a_seed_file_that_is_no_text_is_named():
+    Path("file").write_bytes(b"a: \xff")
+    with pytest.raises(yaml.YAMLError, match=r'invalid start byte\s+in "file"'):
         read_data("file")
 
 
@@ -189,14 +189,12 @@ def test_a_line_of_standard_input_has_a_limit(monkeypatch):
 
 
 PASSWORD = "s\u00e9 s\u010ame"
-"""In UTF-16, one of its characters has the byte of a line end."""
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "marked utf-16-be"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("form", ["{}", "{}\n", "{} \r\n", "\n\t{}\n\n", "{}\r"])
 def test_one_file_gives_one_password(encoding, form):
-    mark, _, encoding = encoding.rpartition(" ")
-    Path("file").write_bytes(("\ufeff" * bool(mark) + form.format(PASSWORD)).encode(encoding))
+    Path("file").write_bytes(form.format(PASSWORD).encode(encoding))
     assert read_root_password(loaded("initial-root-password-file: file").config).reveal() == PASSWORD
     with Path("file").open("rb") as piped:
         assert read_password(piped) == PASSWORD

@@ -11,10 +11,12 @@ PASSWORD = "sésame ouvre"
 
 def read(path):
     text = f"initial-root-password-file: {path}\nauth-password-characters-min: 4"
-    return read_root_password(load_file("actcd.yaml", SystemInfo(lambda _: text, lambda: None)).config).reveal()
+    return read_root_password(
+        load_file("actcd.yaml", SystemInfo(lambda _: text.encode(), lambda: None)).config
+    ).reveal()
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("end", ["", "\n", "\r\n", " \r\n", "\n\n"])
 def test_line_ends_and_byte_order_marks_are_not_part_of_the_password(tmp_path, encoding, end):
     (tmp_path / "file").write_bytes((PASSWORD + end).encode(encoding))
