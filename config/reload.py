@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from actcd.config.load import with_whole_paths
 from actcd.config.schema import DECLARED, Config
-from actcd.config.typed import with_whole_paths
 from actcd.inputs.kinds import Input
 
 
