@@ -13,7 +13,7 @@ from typing import Any
 
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.validation import NOT_FILES
-from actcd.inputs.paths import forced, path_fault, read_path
+from actcd.inputs.paths import forced, path_fault, read_data_path
 
 
 def plain_settings(settings: Mapping[str, object]) -> dict[str, object]:
@@ -59,8 +59,8 @@ def _text_of(given: str | os.PathLike[str]) -> str:
 
 
 def absolute_path(given: str | os.PathLike[str]) -> Path:
-    """Return the path that *given* means in the present working directory."""
-    return Path(read_path(os.fsdecode(given), is_written=True)).absolute()
+    """Return the path that *given*, a data directory or snapshot, means in the present working directory."""
+    return Path(read_data_path(os.fsdecode(given))).absolute()
 
 
 def actor_classes(entries: Any) -> list[type | None]:

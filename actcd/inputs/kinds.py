@@ -11,7 +11,7 @@ from enum import Enum
 from typing import Any, Final
 
 from actcd.inputs.pasted import meant_prefix, prefix_fault
-from actcd.inputs.paths import exists, has_files, path_fault, read_path
+from actcd.inputs.paths import exists, has_files, path_fault, read_data_path, read_path, tilde_fault
 
 
 class Input(Enum):
@@ -48,11 +48,19 @@ def read_input(kind: Input, value: Any, working_dir: str = "") -> Any:
     """
     meant, fault = value, ""
     match kind:
-        case _ if kind in PATHS:
-            meant = read_path(value, working_dir, is_written=kind is not Input.READ_PATH)
+        case Input.DATA_PATH:
+            meant = read_data_path(value, working_dir)
             fault = path_fault(value, working_dir)
-            if fault and _is_in_use(kind, meant):
+            if fault and has_files(meant):
                 fault = ""
+        case Input.READ_PATH:
+            meant = read_path(value, working_dir, is_written=False)
+            fault = path_fault(value, working_dir)
+            if not fault or exists(meant):
+                fault = tilde_fault(value, working_dir)
+        case Input.WRITTEN_PATH:
+            meant = read_path(value, working_dir, is_written=True)
+            fault = path_fault(value, working_dir) or tilde_fault(value, working_dir)
         case Input.PREFIX:
             meant, fault = meant_prefix(value), prefix_fault(value)
         case Input.DURATION if isinstance(value, float) and not math.isfinite(value):
@@ -60,9 +68,3 @@ def read_input(kind: Input, value: Any, working_dir: str = "") -> Any:
     if fault:
         raise BadInput(fault)
     return meant
-
-
-def _is_in_use(kind: Input, path: str) -> bool:
-    if kind is Input.READ_PATH:
-        return exists(path)
-    return kind is Input.DATA_PATH and has_files(path)

@@ -15,28 +15,46 @@ from actcd.inputs.pasted import has_curly_quotes, has_placeholder
 
 _NO_HOMES: Final = ("/", "/nonexistent")
 """What containers and Debian give to accounts without a home folder."""
+_NO_HOME: Final = "its home folder is not known; write the whole path, or begin it with ./"
 _HOST_OR_SCHEME: Final = r":(?!\d)|@.*:|\\"
 """The colon of a time or a port is followed by a digit. A backslash begins or continues a path of Windows."""
 
 
 def read_path(text: str, working_dir: str = "", *, is_written: bool) -> str:
-    """Return the path that *text* means.
-
-    `~` is the home folder. But etcd and earlier versions create a folder that is named `~`, and a member must not start
-    empty at another place. So what exists there stays in use, unless it is an empty folder whose content has moved.
+    """Return the path that *text* means. `~` is the home folder.
 
     With *working_dir*, the result is absolute. A missing file to read stays as it was typed, because a message will
     name it, and the text may be a secret in place of its path.
     """
+    if text.startswith("~") and _has_home(text):
+        return in_home(text)
     literal = in_folder(text, working_dir)
-    if text.startswith("~"):
-        meant = in_home(text)
-        is_at_home = meant != text and exists(meant)
-        if is_at_home and not has_files(literal):
-            return meant
-        if _has_home(text) and not exists(literal):
-            return meant
     return literal if is_written or exists(literal) else text
+
+
+def read_data_path(text: str, working_dir: str = "") -> str:
+    """Return the folder with a member's data that *text* means.
+
+    etcd creates a folder that is named `~`, and a member must not start empty at another place. So what exists there
+    stays in use, unless it is an empty folder whose content has moved.
+    """
+    literal = in_folder(text, working_dir)
+    at_home = in_home(text)
+    if at_home != text and exists(at_home) and not has_files(literal):
+        return at_home
+    return literal if exists(literal) else read_path(text, working_dir, is_written=True)
+
+
+def tilde_fault(text: str, working_dir: str = "") -> str:
+    """Return why *text*, which names no member's data, is ambiguous; empty if it is not.
+
+    An archive, backups or a log may have been written to the other place, and would be left behind.
+    """
+    if not text.startswith("~") or read_data_path(text, working_dir) == read_path(text, working_dir, is_written=True):
+        return ""
+    if not _has_home(text):
+        return _NO_HOME
+    return "it also exists below a folder that is named ~; begin it with ./ to use that, or write the whole path"
 
 
 def path_fault(text: str, working_dir: str = "") -> str:
@@ -49,8 +67,8 @@ def path_fault(text: str, working_dir: str = "") -> str:
         return "it has curly quotes; replace them by straight ones"
     if (":" in first or "\\" in first) and re.search(_HOST_OR_SCHEME, first):
         return "a URL or another host would become a local folder; write a path such as /mnt/etcd, or begin it with ./"
-    if first.startswith("~") and not _has_home(text) and not exists(read_path(text, working_dir, is_written=True)):
-        return "its home folder is not known; write the whole path, or begin it with ./"
+    if first.startswith("~") and not _has_home(text) and not exists(read_data_path(text, working_dir)):
+        return _NO_HOME
     return ""
 
 

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 from actcd.archive.errors import ArchiveError
 from actcd.core.secret import without_secrets
 from actcd.inputs.pasted import has_placeholder
-from actcd.inputs.paths import exists, forced, in_folder, read_path, unforced
+from actcd.inputs.paths import exists, forced, in_folder, read_path, tilde_fault, unforced
 
 _QUOTES: Final = "\"'`\u2018\u2019\u201a\u201c\u201d\u201e\u00ab\u00bb"
 _AROUND: Final = f"{_QUOTES} \t\r\n\u00a0\u200b\u202f\u3000\ufeff"
@@ -66,6 +66,8 @@ def _meant(text: str) -> Place:
     path = _path_in(text)
     if not path or _REMOTE.match(unforced(path)):
         raise ValueError("use a folder of this machine, such as /backup or ./backup, or s3://, gs:// or az://")
+    if fault := tilde_fault(path):
+        raise ValueError(fault)
     folder = read_path(path, is_written=True)
     if folder.startswith("~") and not exists(folder):
         raise ValueError("its home folder is not known; write the whole path, or begin it with ./")

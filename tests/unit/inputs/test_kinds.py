@@ -34,7 +34,8 @@ HOME, AS_TYPED, HERE = "in the home folder", "as typed", "in the working directo
 FORMS = [
     # kinds, text, where a path leads, part of the refusal
     (PATHS, "~/x", HOME, ""),
-    (PATHS, "~/old", HERE, ""),
+    ((Input.DATA_PATH,), "~/old", HERE, ""),
+    ((Input.WRITTEN_PATH, Input.READ_PATH), "~/old", HOME, "below a folder that is named ~"),
     (PATHS, "./~/old", HERE, ""),
     (PATHS, "~no-such-user/x", HERE, "home folder is not known"),
     (PATHS, "x", HERE, ""),

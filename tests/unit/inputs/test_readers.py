@@ -45,18 +45,18 @@ def elsewhere(tmp_path, monkeypatch):
 def test_only_the_path_itself_keeps_a_folder_named_tilde_in_use(tmp_path):
     """Another program's `./~` must not lead a member away from its data in the home folder."""
     Path("~/certs").mkdir(parents=True)
-    assert paths.read_path("~/data", is_written=True) == f"{tmp_path}/home/data"
+    assert paths.read_data_path("~/data") == f"{tmp_path}/home/data"
     Path("~/data").symlink_to("/on/a/volume/that/is/not/mounted")
-    assert paths.read_path("~/data", is_written=True) == "~/data"
+    assert paths.read_data_path("~/data") == "~/data"
 
 
 def test_a_folder_named_tilde_gives_way_once_its_content_has_moved(tmp_path):
     at_home = tmp_path / "home/data"
     Path("~/data/member").mkdir(parents=True)
     at_home.mkdir(parents=True)
-    assert paths.read_path("~/data", is_written=True) == "~/data"
+    assert paths.read_data_path("~/data") == "~/data"
     Path("~/data/member").rename(at_home / "member")
-    assert paths.read_path("~/data", is_written=True) == str(at_home)
+    assert paths.read_data_path("~/data") == str(at_home)
 
 
 @pytest.mark.parametrize("home", ["", "/", "/nonexistent"])
@@ -64,10 +64,36 @@ def test_an_account_without_a_home_keeps_the_folder_named_tilde(home, monkeypatc
     monkeypatch.setenv("HOME", home)
     assert "home folder is not known" in paths.path_fault("~/no such data")
     Path("~/no such data").mkdir(parents=True)
-    assert (paths.read_path("~/no such data", is_written=True), paths.path_fault("~/no such data")) == (
+    assert (paths.read_data_path("~/no such data"), paths.path_fault("~/no such data")) == (
         "~/no such data",
         "",
     )
+
+
+@pytest.mark.parametrize(
+    ("here", "at_home", "is_refused"),
+    [
+        ("", "", False),
+        ("", "x/file", False),
+        ("other/file", "", False),
+        ("x/file", "", True),
+        ("x/file", "x/file", True),
+        ("x", "", True),  # perhaps the mount point of a volume
+        ("x", "x/file", False),  # its content has moved
+    ],
+)
+def test_another_path_is_always_at_home_but_refused_if_files_would_be_left_behind(tmp_path, here, at_home, is_refused):
+    Path("~", here).mkdir(parents=True)
+    Path("home", at_home).mkdir(parents=True)
+    assert paths.read_path("~/x", is_written=True) == f"{tmp_path}/home/x"
+    assert bool(paths.tilde_fault("~/x")) == is_refused
+    assert not paths.tilde_fault("./~/x")
+
+
+def test_an_account_without_a_home_does_not_leave_files_behind_in_the_root_folder(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", "/")
+    assert paths.read_data_path(f"~{tmp_path}") == str(tmp_path)
+    assert "home folder is not known" in paths.tilde_fault(f"~{tmp_path}")
 
 
 def test_a_file_that_goes_missing_is_no_changed_setting(tmp_path):
@@ -100,11 +126,11 @@ def test_a_folder_named_tilde_that_cannot_be_searched_stays_in_use(tmp_path, mon
 
     monkeypatch.setattr(os, "lstat", lstat)
     searchable = {"~"}
-    assert paths.read_path("~/data", is_written=True) == "~/data"
+    assert paths.read_data_path("~/data") == "~/data"
     searchable = set()  # not even the working directory, as after sudo in root's home folder
-    assert paths.read_path("~/data", is_written=True) == f"{tmp_path}/home/data"
+    assert paths.read_data_path("~/data") == f"{tmp_path}/home/data"
     searchable = {"/"}
-    assert paths.read_path("~/data", paths.working_folder(), is_written=True).endswith("/~/data")
+    assert paths.read_data_path("~/data", paths.working_folder()).endswith("/~/data")
 
 
 def test_a_missing_file_to_read_stays_as_typed():

@@ -58,10 +58,12 @@ def test_an_existing_archive_in_such_a_folder_opens_only_with_a_dot_before_it(te
         assert open_objects(ArchiveOptions(f"./{text}").to).get("archive.json") == b"{}"
 
 
-def test_an_archive_below_a_folder_named_tilde_stays_in_use(tmp_path):
+def test_an_archive_below_a_folder_named_tilde_is_not_left_behind(tmp_path):
     (tmp_path / "~/backup").mkdir(parents=True)
     (tmp_path / "~/backup/archive.json").write_text("{}")
-    assert open_objects(ArchiveOptions("~/backup").to).get("archive.json") == b"{}"
+    with pytest.raises(ValueError, match="below a folder that is named ~"):
+        ArchiveOptions("~/backup")
+    assert open_objects(ArchiveOptions("./~/backup").to).get("archive.json") == b"{}"
 
 
 @pytest.mark.parametrize("text", ["s3://id:hunter2/b@$c@backups/etcd", f"{URL}?sig=hunter2"])
