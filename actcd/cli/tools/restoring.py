@@ -22,9 +22,9 @@ if TYPE_CHECKING:
 DEFAULT_NAME: Final = "default"
 DEFAULT_PEER_URLS: Final = "http://localhost:2380"
 
-DATA_DIR = text_option("data-dir", "Directory to create; NAME.etcd if not given", "", "DIR", kind=Input.WRITTEN_PATH)
+DATA_DIR = text_option("data-dir", "Directory to create; NAME.etcd if not given", "", "DIR", kind=Input.DATA_PATH)
 WAL_DIR = text_option(
-    "wal-dir", "Directory of the log to create; DATA-DIR/member/wal if not given", "", "DIR", kind=Input.WRITTEN_PATH
+    "wal-dir", "Directory of the log to create; DATA-DIR/member/wal if not given", "", "DIR", kind=Input.DATA_PATH
 )
 NAME = text_option("name", "Name of this member", DEFAULT_NAME)
 INITIAL_CLUSTER = text_option(
