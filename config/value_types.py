@@ -241,7 +241,7 @@ ALLOWED: ValueType[tuple[str, ...]] = ValueType(
 LIST: ValueType[tuple[str, ...]] = ValueType("list", _split, _texts_of, ",".join, list)
 """Comma-separated in a flag, a YAML list in the file."""
 LOG_OUTPUTS: ValueType[tuple[str, ...]] = LIST._replace(input=Input.WRITTEN_PATH)
-"""Has paths among other words, and so does TOKEN_OPTIONS. typed.py finds them."""
+"""Has paths among other words, and so does TOKEN_OPTIONS. load.py finds them."""
 TOKEN_OPTIONS: ValueType[str] = TEXT._replace(input=Input.READ_PATH)
 GATES: ValueType[tuple[GateSwitch, ...]] = ValueType(
     "feature gates", parse_gates, lambda value: parse_gates(_text_of(value)), format_gates, format_gates

@@ -21,7 +21,7 @@ from actcd.daemon.bootstrap.founding import find_predecessor
 from actcd.daemon.seats.elsewhere import runs_elsewhere
 from actcd.daemon.seats.folder import SeatFolder
 from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
-from actcd.inputs.paths import read_path
+from actcd.inputs.paths import read_path, tilde_fault
 
 if TYPE_CHECKING:
     from actcd.cli.tools.commands import Invocation
@@ -51,6 +51,8 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
     *will_ask* is whether a person will read the warnings, and confirm the restore.
     """
     (source,), warnings = given.words, list[str]()
+    if fault := tilde_fault(source):
+        raise NotUsable(f"{source}: {fault}")
     path, snapshot, cluster_ids = Path(read_path(source, is_written=False)), folder / "snapshot", seated.cluster_ids
 
     def unless_running(found: Predecessor | None) -> Predecessor | None:
