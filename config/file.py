@@ -45,11 +45,11 @@ class FileValues(NamedTuple):
     requests: tuple[Request, ...] = ()
 
 
-def read_file(content: bytes) -> FileValues:
-    """Read a configuration file, whose encoding the parsers determine."""
+def read_file(content: bytes, path: str = "the file") -> FileValues:
+    """Read a configuration file, whose encoding the parsers determine. An error of the encoding names its *path*."""
     notes: list[ConfigWarning] = []
     try:
-        root = _parse(content, notes)
+        root = _parse(content, path, notes)
     except BadValue as error:
         return FileValues({}, (Fault("", None, str(error)),))
     if root in (None, {}) and b"#" not in content:  # the result of a failed template, or of an editor on a full disk
@@ -107,13 +107,13 @@ def with_lines(faults: tuple[Fault, ...], content: bytes) -> tuple[Fault, ...]:
     )
 
 
-def _parse(content: bytes, notes: list[ConfigWarning]) -> object:
+def _parse(content: bytes, path: str, notes: list[ConfigWarning]) -> object:
     with suppress(ValueError, RecursionError):  # the error message of the YAML parser is more useful
         return json.loads(content, parse_float=number)  # YAML accepts most JSON, but not tabs before a key
     try:
         return _load_yaml(content, notes)
     except yaml.reader.ReaderError as error:
-        raise BadValue(f"the file is not UTF-8 text: {error.reason}, at byte {error.position}") from error
+        raise BadValue(f"{path} is not UTF-8 text: {error.reason}, at byte {error.position}") from error
     except yaml.MarkedYAMLError as error:
         lines = len(content.splitlines())  # the end of the text counts as another one
         line = "" if error.problem_mark is None else f"line {min(error.problem_mark.line + 1, lines)}: "

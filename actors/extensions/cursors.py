@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 DIGITS: Final = 20
-"""The width of each field. actcd 0.2.0 accepts only digits, and takes the first 20 for the revision."""
+"""The width of each field."""
 
 
 class Cursor(NamedTuple):

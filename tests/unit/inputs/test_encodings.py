@@ -98,7 +98,7 @@ def test_the_parsers_of_yaml_and_json_decode_their_files(form, encoding):
 @pytest.mark.parametrize("encoding", ["latin-1", "utf-16-le", "utf-16-be"])
 def test_a_configuration_that_the_parser_cannot_decode_is_refused(encoding):
     Path("given").write_bytes(f"name: a\ndiscovery-password: {SECRET}é\n".encode(encoding))
-    with pytest.raises(ConfigError, match="not UTF-8 text") as caught:
+    with pytest.raises(ConfigError, match="given is not UTF-8 text") as caught:
         load_file("given", THIS_MACHINE)
     assert SECRET not in str(caught.value)
 
