@@ -92,7 +92,6 @@ SECTIONS: Final = {
         Event("warn", "tls-reload-failed", "could not reload TLS files; the previous ones stay in use", "tls, reason", "for example because a certificate was replaced before its key; logged once per change"),
     ),
     "Extensions": (
-        Event("warn", "extension-renamed", "an extension was renamed", "extension, module", "the configuration uses a former name; use the module's name instead"),
         Event("info", "", "started an extension", "extension", "its `setup` has finished"),
         Event("error", "extension-crashed", "an extension crashed", "extension, error, stacktrace", "it raised an unexpected exception; the member keeps running. For the handler of a followed prefix, `prefix`, `revision`, `keys` (the first five of `count`), `is_reload` and `cursor` name [the change](../extensions.md#a-change-that-always-fails)"),
         Event("warn", "extension-restarting", "an extension will be restarted", "extension, wait_s, restarts", "see [the life cycle](extension.md#life-cycle)"),

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+import yaml
 
 from actcd.cli.client.program import run as run_client
 from actcd.cli.commands.arguments import parse
@@ -44,18 +45,18 @@ def elsewhere(tmp_path, monkeypatch):
 def test_only_the_path_itself_keeps_a_folder_named_tilde_in_use(tmp_path):
     """Another program's `./~` must not lead a member away from its data in the home folder."""
     Path("~/certs").mkdir(parents=True)
-    assert paths.read_path("~/data", is_written=True) == f"{tmp_path}/home/data"
+    assert paths.read_data_path("~/data") == f"{tmp_path}/home/data"
     Path("~/data").symlink_to("/on/a/volume/that/is/not/mounted")
-    assert paths.read_path("~/data", is_written=True) == "~/data"
+    assert paths.read_data_path("~/data") == "~/data"
 
 
 def test_a_folder_named_tilde_gives_way_once_its_content_has_moved(tmp_path):
     at_home = tmp_path / "home/data"
     Path("~/data/member").mkdir(parents=True)
     at_home.mkdir(parents=True)
-    assert paths.read_path("~/data", is_written=True) == "~/data"
+    assert paths.read_data_path("~/data") == "~/data"
     Path("~/data/member").rename(at_home / "member")
-    assert paths.read_path("~/data", is_written=True) == str(at_home)
+    assert paths.read_data_path("~/data") == str(at_home)
 
 
 @pytest.mark.parametrize("home", ["", "/", "/nonexistent"])
@@ -63,10 +64,36 @@ def test_an_account_without_a_home_keeps_the_folder_named_tilde(home, monkeypatc
     monkeypatch.setenv("HOME", home)
     assert "home folder is not known" in paths.path_fault("~/no such data")
     Path("~/no such data").mkdir(parents=True)
-    assert (paths.read_path("~/no such data", is_written=True), paths.path_fault("~/no such data")) == (
+    assert (paths.read_data_path("~/no such data"), paths.path_fault("~/no such data")) == (
         "~/no such data",
         "",
     )
+
+
+@pytest.mark.parametrize(
+    ("here", "at_home", "is_refused"),
+    [
+        ("", "", False),
+        ("", "x/file", False),
+        ("other/file", "", False),
+        ("x/file", "", True),
+        ("x/file", "x/file", True),
+        ("x", "", True),  # perhaps the mount point of a volume
+        ("x", "x/file", False),  # its content has moved
+    ],
+)
+def test_another_path_is_always_at_home_but_refused_if_files_would_be_left_behind(tmp_path, here, at_home, is_refused):
+    Path("~", here).mkdir(parents=True)
+    Path("home", at_home).mkdir(parents=True)
+    assert paths.read_path("~/x", is_written=True) == f"{tmp_path}/home/x"
+    assert bool(paths.tilde_fault("~/x")) == is_refused
+    assert not paths.tilde_fault("./~/x")
+
+
+def test_an_account_without_a_home_does_not_leave_files_behind_in_the_root_folder(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", "/")
+    assert paths.read_data_path(f"~{tmp_path}") == str(tmp_path)
+    assert "home folder is not known" in paths.tilde_fault(f"~{tmp_path}")
 
 
 def test_a_file_that_goes_missing_is_no_changed_setting(tmp_path):
@@ -99,11 +126,11 @@ def test_a_folder_named_tilde_that_cannot_be_searched_stays_in_use(tmp_path, mon
 
     monkeypatch.setattr(os, "lstat", lstat)
     searchable = {"~"}
-    assert paths.read_path("~/data", is_written=True) == "~/data"
+    assert paths.read_data_path("~/data") == "~/data"
     searchable = set()  # not even the working directory, as after sudo in root's home folder
-    assert paths.read_path("~/data", is_written=True) == f"{tmp_path}/home/data"
+    assert paths.read_data_path("~/data") == f"{tmp_path}/home/data"
     searchable = {"/"}
-    assert paths.read_path("~/data", paths.working_folder(), is_written=True).endswith("/~/data")
+    assert paths.read_data_path("~/data", paths.working_folder()).endswith("/~/data")
 
 
 def test_a_missing_file_to_read_stays_as_typed():
@@ -163,10 +190,9 @@ def test_an_impossible_user_name_has_no_home():
     assert "home folder is not known" in paths.path_fault("~a\0b/x")
 
 
-def test_binary_content_that_begins_like_utf_16_is_unchanged_and_is_no_seed_file():
-    Path("file").write_bytes(content := b"\xff\xfe\x00")
-    assert files.read_utf8("file") == content
-    with pytest.raises(ValueError, match="file is not text in UTF-8 or UTF-16"):
+def test_a_seed_file_that_is_no_text_is_named():
+    Path("file").write_bytes(b"a: \xff")
+    with pytest.raises(yaml.YAMLError, match=r'invalid start byte\s+in "file"'):
         read_data("file")
 
 
@@ -189,14 +215,12 @@ def test_a_line_of_standard_input_has_a_limit(monkeypatch):
 
 
 PASSWORD = "s\u00e9 s\u010ame"
-"""In UTF-16, one of its characters has the byte of a line end."""
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "marked utf-16-be"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 @pytest.mark.parametrize("form", ["{}", "{}\n", "{} \r\n", "\n\t{}\n\n", "{}\r"])
 def test_one_file_gives_one_password(encoding, form):
-    mark, _, encoding = encoding.rpartition(" ")
-    Path("file").write_bytes(("\ufeff" * bool(mark) + form.format(PASSWORD)).encode(encoding))
+    Path("file").write_bytes(form.format(PASSWORD).encode(encoding))
     assert read_root_password(loaded("initial-root-password-file: file").config).reveal() == PASSWORD
     with Path("file").open("rb") as piped:
         assert read_password(piped) == PASSWORD
