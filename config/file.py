@@ -67,12 +67,19 @@ def read_file(content: bytes, path: str = "the file") -> FileValues:
     valueless = tuple(name for name, value in by_name.items() if value is None)
     by_name = {name: value for name, value in by_name.items() if value is not None}
     unknown = [str(note.fields["key"]) for note in notes if note.text == UNKNOWN_KEY]
-    documents = list(nodes_of(content))
+    documents = _documents(content, root)
     faults += lost_settings(documents, unknown)
     if ROOT_PASSWORD_FILE not in by_name:
         faults += lost_root_password(unknown, 0.66)
     mistakes = tuple(note._replace(fails_strict=True) for note in notes)
     return FileValues(by_name, tuple(faults), mistakes, valueless, tuple(_requests(documents)))
+
+
+def _documents(content: bytes, root: object) -> list[yaml.Node]:
+    """Return the trees in which lost settings are found. Some JSON is no YAML, such as that with an escaped emoji."""
+    if documents := list(nodes_of(content)):
+        return documents
+    return list(nodes_of(json.dumps(root, ensure_ascii=False).encode(errors="replace")))
 
 
 def _requests(documents: Sequence[yaml.Node]) -> Iterator[Request]:

@@ -1,5 +1,7 @@
 """A protection that is asked for applies to a listener, or the configuration is refused."""
 
+import json
+
 import pytest
 
 from actcd.cli.commands.arguments import Refused, RunOldProxy, RunServer, parse
@@ -189,3 +191,16 @@ def test_every_form_of_a_list_that_allows_all_hosts_is_accepted(value):
     assert isinstance(started(f"host-whitelist: {value}"), RunServer)
     assert isinstance(started("name: a", ETCD_HOST_WHITELIST="*, *"), RunServer)
     assert "is ignored" in refusal(f"host_whitelist: ['', a]\nhost-whitelist: {value}")
+
+
+@pytest.mark.parametrize(("name", "encoding"), [("a", "utf-8"), ("\N{ROCKET}", "utf-8"), ("a", "utf-16-le")])
+def test_a_misspelt_protection_is_refused_also_in_json_that_is_no_yaml(name, encoding, tmp_path):
+    def parsed(**more):
+        path = tmp_path / "actcd.json"
+        path.write_text(json.dumps({"name": "a", "data-dir": str(tmp_path / name), **more}), encoding)
+        return parse(["--config-file", str(path)], {})
+
+    assert isinstance(parsed(), RunServer)
+    refusal = parsed(**{"client-transport-security": {"client-cert-autth": True}})
+    assert isinstance(refusal, Refused)
+    assert "client-cert-autth is ignored" in "".join(refusal.lines)
