@@ -1,12 +1,15 @@
-"""The methods of etcd's API, and which of them may be called again without harm."""
+"""The table of the API's methods: their paths, their messages, and which may be called again without harm."""
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from google.protobuf.message import Message
 
 from actcd.proto import rpc_pb2 as rpc
+
+if TYPE_CHECKING:
+    from types import ModuleType
 
 
 class Method(NamedTuple):
@@ -23,6 +26,7 @@ class Method(NamedTuple):
     has_request_stream: bool = False
     """Whether further requests may follow the first one."""
     may_write: bool = True
+    request: type[Message] = Message
 
 
 _READS: Final = frozenset(
@@ -30,25 +34,42 @@ _READS: Final = frozenset(
         *("Range", "RangeStream", "Watch", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList"),
         *("Status", "Hash", "HashKV", "Snapshot"),
         *("AuthStatus", "Authenticate", "UserGet", "UserList", "RoleGet", "RoleList"),
+        *("Leader", "Observe", "HealthCheck", "HealthWatch", "DiskUsage"),
     )
 )
 _LOCAL: Final = frozenset(("Status", "Defragment", "Hash", "HashKV", "Snapshot"))
 """Methods that a member answers by itself."""
 
-METHODS: Final = {
-    each.name: Method(
-        f"/{service.full_name}/{each.name}",
-        each.name,
-        getattr(rpc, each.output_type.name),
-        each.name in _READS or each.name == "Alarm",
-        each.name not in _LOCAL,
-        each.name in {"Watch", "LeaseKeepAlive"},
-        each.name not in _READS,
-    )
-    for service in rpc.DESCRIPTOR.services_by_name.values()
-    for each in service.methods
-}
+
+def methods_in(module: ModuleType) -> dict[str, Method]:
+    """Return the methods that a generated *module* of actcd.proto describes, by name."""
+    return {
+        each.name: Method(
+            path=f"/{service.full_name}/{each.name}",
+            verb=each.name,
+            response=getattr(module, each.output_type.name),
+            repeatable=each.name in _READS or each.name == "Alarm",
+            needs_leader=each.name not in _LOCAL,
+            has_request_stream=each.name in {"Watch", "LeaseKeepAlive"},
+            may_write=each.name not in _READS,
+            request=getattr(module, each.input_type.name),
+        )
+        for service in module.DESCRIPTOR.services_by_name.values()
+        for each in service.methods
+    }
+
+
+METHODS: Final = methods_in(rpc)
 """All methods of rpc.proto, by name."""
+PATHS: Final = {
+    **{name: method.path for name, method in METHODS.items()},
+    **{name: f"/v3lockpb.Lock/{name}" for name in ("Lock", "Unlock")},
+    **{name: f"/v3electionpb.Election/{name}" for name in ("Campaign", "Proclaim", "Leader", "Observe", "Resign")},
+    **{f"Health{name}": f"/grpc.health.v1.Health/{name}" for name in ("Check", "Watch")},
+}
+"""The paths of etcd's methods, by name.  Those of other files are listed, so that a start need not load them."""
+READ_PATHS: Final = frozenset(path for name, path in PATHS.items() if name in _READS)
+"""The paths of the methods that write nothing to the store.  They include logins and the renewals of leases."""
 
 RANGE: Final = METHODS["Range"]._replace(verb="get")
 LOCAL_RANGE: Final = RANGE._replace(needs_leader=False)
@@ -68,9 +89,9 @@ MEMBERS: Final = METHODS["MemberList"]._replace(verb="list members")
 STATUS: Final = METHODS["Status"]._replace(verb="status")
 AUTHENTICATE: Final = METHODS["Authenticate"]._replace(verb="log in as")
 
-WAITING: Final = frozenset(("/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"))
+WAITING: Final = frozenset((PATHS["Lock"], PATHS["Campaign"]))
 """Paths of the calls that wait at the server.  They share no connection with writes, which may have to reset it."""
-PROBE: Final = Method("/grpc.health.v1.Health/Check", "check", Message, needs_leader=False, may_write=False)
+PROBE: Final = Method(PATHS["HealthCheck"], "check", Message, needs_leader=False, may_write=False)
 """A call with an empty request that has to be answered, if only by an error, before one of these calls is sent.
 
 Without a reset, the kernel delivers an abandoned call after an outage, and the member grants a free lock before it gets

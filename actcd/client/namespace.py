@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.client.errors import InvalidRequest
 from actcd.client.items import prefix_end
+from actcd.client.methods import PATHS
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -50,16 +51,16 @@ class KeyNamespace:
     def _passages(self) -> dict[str, MethodRewriter]:
         ranged = MethodRewriter(rpc.RangeRequest, self._enter_range, rpc.RangeResponse, self._leave_range)
         return {
-            "/etcdserverpb.KV/Range": ranged,
-            "/etcdserverpb.KV/RangeStream": ranged._replace(
+            PATHS["Range"]: ranged,
+            PATHS["RangeStream"]: ranged._replace(
                 response=rpc.RangeStreamResponse, leave=lambda answer: self._leave_range(answer.range_response)
             ),
-            "/etcdserverpb.KV/Put": MethodRewriter(rpc.PutRequest, self._enter_key, rpc.PutResponse, self._leave_put),
-            "/etcdserverpb.KV/DeleteRange": MethodRewriter(
+            PATHS["Put"]: MethodRewriter(rpc.PutRequest, self._enter_key, rpc.PutResponse, self._leave_put),
+            PATHS["DeleteRange"]: MethodRewriter(
                 rpc.DeleteRangeRequest, self._enter_range, rpc.DeleteRangeResponse, self._leave_delete
             ),
-            "/etcdserverpb.KV/Txn": MethodRewriter(rpc.TxnRequest, self._enter_txn, rpc.TxnResponse, self._leave_txn),
-            "/etcdserverpb.Lease/LeaseTimeToLive": MethodRewriter(
+            PATHS["Txn"]: MethodRewriter(rpc.TxnRequest, self._enter_txn, rpc.TxnResponse, self._leave_txn),
+            PATHS["LeaseTimeToLive"]: MethodRewriter(
                 rpc.LeaseTimeToLiveRequest, self._nothing, rpc.LeaseTimeToLiveResponse, self._leave_lease
             ),
         }

@@ -17,6 +17,7 @@ from google.protobuf.message_factory import GetMessageClass
 import actcd.proto.election_pb2
 import actcd.proto.lock_pb2
 import actcd.proto.rpc_pb2  # noqa: F401 - importing it registers the descriptors that are used here
+from actcd.client.methods import PATHS, READ_PATHS
 from actcd.core.errors import NoSpace, RequestTimeout, Stopped
 from actcd.net.rpc import Code
 from actcd.proto.descriptor_pool import find
@@ -50,34 +51,13 @@ REFUSED_CHARACTERS_MAX: Final = 1024
 _FIELD_CHARACTERS: Final = 16
 """Counted for each field besides its text."""
 
-READS: Final = frozenset(
-    (
-        "/etcdserverpb.KV/Range",
-        "/etcdserverpb.KV/RangeStream",
-        "/etcdserverpb.Watch/Watch",
-        "/etcdserverpb.Lease/LeaseTimeToLive",
-        "/etcdserverpb.Lease/LeaseLeases",
-        "/etcdserverpb.Cluster/MemberList",
-        "/etcdserverpb.Maintenance/Status",
-        "/etcdserverpb.Maintenance/Hash",
-        "/etcdserverpb.Maintenance/HashKV",
-        "/etcdserverpb.Auth/AuthStatus",
-        "/etcdserverpb.Auth/UserGet",
-        "/etcdserverpb.Auth/UserList",
-        "/etcdserverpb.Auth/RoleGet",
-        "/etcdserverpb.Auth/RoleList",
-        "/v3electionpb.Election/Leader",
-        "/v3electionpb.Election/Observe",
-        "/grpc.health.v1.Health/Check",
-        "/grpc.health.v1.Health/Watch",
-    )
-)
-"""Methods that neither change anything nor grant permissions."""
+READS: Final = READ_PATHS - {PATHS["Authenticate"], PATHS["LeaseKeepAlive"], PATHS["Snapshot"]}
+"""Methods that neither change anything, nor grant permissions, nor copy the whole store."""
 
 DENIED: Final = frozenset((Code.PERMISSION_DENIED, Code.UNAUTHENTICATED))
 _MAY_HAVE_AN_EFFECT: Final = (RequestTimeout.text, NoSpace.text, Stopped.text)
 """Beginnings of the errors that a write can get after it was proposed."""
-_AUTHENTICATE: Final = "/etcdserverpb.Auth/Authenticate"
+_AUTHENTICATE: Final = PATHS["Authenticate"]
 
 
 def is_wanted(seen: AuditEvent, *, reads: bool) -> bool:

@@ -10,6 +10,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 
 from actcd.actors.messages.watch import Restored, RevisionsApplied
+from actcd.client.methods import PATHS
 from actcd.override import override
 from actcd.services.interceptors.auth import CallWrapper
 from actcd.testing.history.calls import READABLE, THE_TEST, RecordedCall
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Call as ServerCall
     from actcd.net.rpc import Context, Status, Stream, StreamHandler, StreamMethod
 
-READS = frozenset(("/etcdserverpb.KV/Range", "/etcdserverpb.Watch/Watch"))
+READS = frozenset((PATHS["Range"], PATHS["Watch"]))
 
 
 class Note:

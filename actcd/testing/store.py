@@ -8,21 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from actcd.cli.client.connection import (
-    ALARM,
-    COMPACT,
-    DELETE_RANGE,
-    LEASE_LEASES,
-    LEASE_REVOKE,
-    PUT,
-    RANGE,
-    STATUS,
-    WATCH,
-    CommandClient,
-    Method,
-    Settings,
-)
+from actcd.cli.client.connection import CommandClient, Settings
 from actcd.cli.client.errors import CallError
+from actcd.client.methods import METHODS
 from actcd.core.errors import Compacted
 from actcd.proto import rpc_pb2
 from actcd.proxy.grpcproxy.namespace import prefix_end
@@ -34,11 +22,7 @@ if TYPE_CHECKING:
 
 ALL: Final = b"\0"
 """As key and range_end: all keys."""
-AUTH_STATUS: Final = Method("/etcdserverpb.Auth/AuthStatus", rpc_pb2.AuthStatusResponse, reads=True)
 
-USER_ADD: Final = Method("/etcdserverpb.Auth/UserAdd", rpc_pb2.AuthUserAddResponse)
-USER_GRANT_ROLE: Final = Method("/etcdserverpb.Auth/UserGrantRole", rpc_pb2.AuthUserGrantRoleResponse)
-AUTH_ENABLE: Final = Method("/etcdserverpb.Auth/AuthEnable", rpc_pb2.AuthEnableResponse)
 ROOT: Final = "root"
 USER_AGENT: Final = "actcd.testing"
 """Identifies the test's own calls to the node."""
@@ -71,26 +55,26 @@ class Store:
         self._client = CommandClient(self._settings)
 
     def status(self) -> Any:  # a StatusResponse, which mypy cannot see
-        return self._client.call(STATUS, rpc_pb2.StatusRequest())
+        return self._client.call(METHODS["Status"], rpc_pb2.StatusRequest())
 
     def check(self) -> None:
         """Wait for a linearizable read, which proves that the node is up to date with its cluster."""
-        self._client.call(RANGE, rpc_pb2.RangeRequest(key=ALL, count_only=True))
+        self._client.call(METHODS["Range"], rpc_pb2.RangeRequest(key=ALL, count_only=True))
 
     def revision(self) -> int:
         """Return the latest revision that the node itself has applied."""
         request = rpc_pb2.RangeRequest(key=ALL, count_only=True, serializable=True)
-        return int(self._client.call(RANGE, request).header.revision)
+        return int(self._client.call(METHODS["Range"], request).header.revision)
 
     def contents(self) -> tuple[int, list[bytes]]:
         """Return the latest revision that the node itself has applied, and its keys as encoded KeyValues."""
-        found = self._client.call(RANGE, rpc_pb2.RangeRequest(key=ALL, range_end=ALL, serializable=True))
+        found = self._client.call(METHODS["Range"], rpc_pb2.RangeRequest(key=ALL, range_end=ALL, serializable=True))
         return int(found.header.revision), [kv.SerializeToString(deterministic=True) for kv in found.kvs]
 
     def dump(self, prefix: str = "", revision: int = 0) -> dict[str, str]:
         """Return the keys below *prefix* with their values, in order, at *revision*; 0 is the latest."""
         request = rpc_pb2.RangeRequest(key=raw(prefix) or ALL, range_end=prefix_end(raw(prefix)), revision=revision)
-        found = self._client.call(RANGE, request)
+        found = self._client.call(METHODS["Range"], request)
         return {text(kv.key): text(kv.value) for kv in found.kvs}
 
     def changes(self, first_revision: int = 1) -> list[Change]:
@@ -113,7 +97,7 @@ class Store:
 
     def fill(self, data: Mapping[str, str | bytes]) -> None:
         for key, value in data.items():
-            self._client.call(PUT, rpc_pb2.PutRequest(key=raw(key), value=raw(value)))
+            self._client.call(METHODS["Put"], rpc_pb2.PutRequest(key=raw(key), value=raw(value)))
 
     def compact(self) -> int:
         """Compact the history up to the current revision, wait until it is removed, and return that revision."""
@@ -123,40 +107,40 @@ class Store:
 
     def _compact(self, revision: int, *, physical: bool) -> None:
         try:
-            self._client.call(COMPACT, rpc_pb2.CompactionRequest(revision=revision, physical=physical))
+            self._client.call(METHODS["Compact"], rpc_pb2.CompactionRequest(revision=revision, physical=physical))
         except CallError as error:
             if str(error) != Compacted.text:  # nothing has changed since the last compaction
                 raise
 
     def expire(self, lease: int) -> None:
         """Revoke *lease*, which deletes its keys, as if it had expired."""
-        self._client.call(LEASE_REVOKE, rpc_pb2.LeaseRevokeRequest(ID=lease))
+        self._client.call(METHODS["LeaseRevoke"], rpc_pb2.LeaseRevokeRequest(ID=lease))
 
     def require_users(self) -> None:
         """Enable authentication, with the user of this store's settings as the first one."""
         name, _, password = self._settings.user.partition(":")
-        self._client.call(USER_ADD, rpc_pb2.AuthUserAddRequest(name=name, password=password))
-        self._client.call(USER_GRANT_ROLE, rpc_pb2.AuthUserGrantRoleRequest(user=name, role=ROOT))
-        self._client.call(AUTH_ENABLE, rpc_pb2.AuthEnableRequest())
+        self._client.call(METHODS["UserAdd"], rpc_pb2.AuthUserAddRequest(name=name, password=password))
+        self._client.call(METHODS["UserGrantRole"], rpc_pb2.AuthUserGrantRoleRequest(user=name, role=ROOT))
+        self._client.call(METHODS["AuthEnable"], rpc_pb2.AuthEnableRequest())
         self.close()
 
     def set_full(self, *, is_full: bool) -> None:
         """Activate or deactivate the alarm that a used-up storage quota raises."""
         action = rpc_pb2.AlarmRequest.ACTIVATE if is_full else rpc_pb2.AlarmRequest.DEACTIVATE
         member = self.status().header.member_id
-        self._client.call(ALARM, rpc_pb2.AlarmRequest(action=action, memberID=member, alarm=rpc_pb2.NOSPACE))
+        self._client.call(METHODS["Alarm"], rpc_pb2.AlarmRequest(action=action, memberID=member, alarm=rpc_pb2.NOSPACE))
 
     def auth_status(self) -> Any:  # an AuthStatusResponse
         """Return whether authentication is enabled, and the revision of users and roles."""
-        return self._client.call(AUTH_STATUS, rpc_pb2.AuthStatusRequest())
+        return self._client.call(METHODS["AuthStatus"], rpc_pb2.AuthStatusRequest())
 
     def wipe(self) -> int:
         """Remove all keys, leases and history; return the revision of users and roles (see auth_status())."""
         users = self.auth_status()
-        deleted = self._client.call(DELETE_RANGE, rpc_pb2.DeleteRangeRequest(key=ALL, range_end=ALL))
+        deleted = self._client.call(METHODS["DeleteRange"], rpc_pb2.DeleteRangeRequest(key=ALL, range_end=ALL))
         # The leases have no keys left, so revoking them does not change the revision.
-        for lease in self._client.call(LEASE_LEASES, rpc_pb2.LeaseLeasesRequest()).leases:
-            self._client.call(LEASE_REVOKE, rpc_pb2.LeaseRevokeRequest(ID=lease.ID))
+        for lease in self._client.call(METHODS["LeaseLeases"], rpc_pb2.LeaseLeasesRequest()).leases:
+            self._client.call(METHODS["LeaseRevoke"], rpc_pb2.LeaseRevokeRequest(ID=lease.ID))
         self._compact(deleted.header.revision, physical=False)
         return int(users.authRevision)
 
@@ -166,7 +150,7 @@ class Store:
         If *first* is compacted, return the first revision that can be read; otherwise 0.
         """
         create = rpc_pb2.WatchCreateRequest(key=ALL, range_end=ALL, start_revision=first)
-        answers = self._client.stream(WATCH, rpc_pb2.WatchRequest(create_request=create))
+        answers = self._client.stream(METHODS["Watch"], rpc_pb2.WatchRequest(create_request=create))
         try:
             for answer in answers:
                 if answer.compact_revision:

@@ -10,6 +10,7 @@ from actcd.client.blocking.client import Client
 from actcd.client.blocking.connections import Connections
 from actcd.client.blocking.line import Login
 from actcd.client.endpoints import Endpoint
+from actcd.client.methods import PATHS
 from actcd.client.settings import TIMEOUT_S, Settings
 from actcd.core.wire import tags
 
@@ -27,9 +28,9 @@ if TYPE_CHECKING:
     """Returns further headers for a write, given its tag in an entry and its bytes."""
 
 WRITES: Final = {
-    "/etcdserverpb.KV/Put": tags.ENTRY_PUT,
-    "/etcdserverpb.KV/DeleteRange": tags.ENTRY_DELETE_RANGE,
-    "/etcdserverpb.KV/Txn": tags.ENTRY_TXN,
+    PATHS["Put"]: tags.ENTRY_PUT,
+    PATHS["DeleteRange"]: tags.ENTRY_DELETE_RANGE,
+    PATHS["Txn"]: tags.ENTRY_TXN,
 }
 
 _write: Final = threading.local()

@@ -53,6 +53,7 @@ from actcd.actors.messages.extension_supervisor import (
     SendStreamMessage,
 )
 from actcd.actors.runtime.address import Delivery
+from actcd.client.methods import PATHS
 from actcd.core.errors import Compacted, TooManyRequests
 from actcd.core.types import MemberId, Term
 from actcd.net.rpc import OK, Code, Status
@@ -105,7 +106,7 @@ else:
 CALLS_MAX = 1000
 """Maximum number of an extension's calls that are pending or have a response that it has not processed yet."""
 STREAMS_MAX = 100
-WATCH = "/etcdserverpb.Watch/Watch"
+WATCH = PATHS["Watch"]
 
 
 class NodeApi(Generic[O_co]):
@@ -258,18 +259,16 @@ class NodeApi(Generic[O_co]):
 
     def put(self, key: bytes, value: bytes, *, lease: int = 0, prev_kv: bool = False) -> int:
         """Put one key. The response is a PutResponse."""
-        return self.call(
-            "/etcdserverpb.KV/Put", PutRequest(key=key, value=value, lease=lease, prev_kv=prev_kv), PutResponse
-        )
+        return self.call(PATHS["Put"], PutRequest(key=key, value=value, lease=lease, prev_kv=prev_kv), PutResponse)
 
     def delete(self, key: bytes, range_end: bytes = b"", *, prev_kv: bool = False) -> int:
         """Delete a key or a range. The response is a DeleteRangeResponse."""
         request = DeleteRangeRequest(key=key, range_end=range_end, prev_kv=prev_kv)
-        return self.call("/etcdserverpb.KV/DeleteRange", request, DeleteRangeResponse)
+        return self.call(PATHS["DeleteRange"], request, DeleteRangeResponse)
 
     def txn(self, request: TxnRequest) -> int:
         """Run a transaction. The response is a TxnResponse."""
-        return self.call("/etcdserverpb.KV/Txn", request, TxnResponse)
+        return self.call(PATHS["Txn"], request, TxnResponse)
 
     def range(
         self, key: bytes, range_end: bytes = b"", *, revision: int = 0, limit: int = 0, serializable: bool = False
@@ -279,24 +278,24 @@ class NodeApi(Generic[O_co]):
         *serializable*: read this member's current state without waiting, which may be outdated.
         """
         request = RangeRequest(key=key, range_end=range_end, revision=revision, limit=limit, serializable=serializable)
-        return self.call("/etcdserverpb.KV/Range", request, RangeResponse)
+        return self.call(PATHS["Range"], request, RangeResponse)
 
     def grant(self, ttl_s: int, lease: int = 0) -> int:
         """Grant a lease. The response is a LeaseGrantResponse with its ID."""
-        return self.call("/etcdserverpb.Lease/LeaseGrant", LeaseGrantRequest(TTL=ttl_s, ID=lease), LeaseGrantResponse)
+        return self.call(PATHS["LeaseGrant"], LeaseGrantRequest(TTL=ttl_s, ID=lease), LeaseGrantResponse)
 
     def revoke(self, lease: int) -> int:
         """Revoke a lease, and delete its keys. The response is a LeaseRevokeResponse."""
-        return self.call("/etcdserverpb.Lease/LeaseRevoke", LeaseRevokeRequest(ID=lease), LeaseRevokeResponse)
+        return self.call(PATHS["LeaseRevoke"], LeaseRevokeRequest(ID=lease), LeaseRevokeResponse)
 
     def time_to_live(self, lease: int, *, keys: bool = False) -> int:
         """Request the remaining time of a lease. The response is a LeaseTimeToLiveResponse."""
         request = LeaseTimeToLiveRequest(ID=lease, keys=keys)
-        return self.call("/etcdserverpb.Lease/LeaseTimeToLive", request, LeaseTimeToLiveResponse)
+        return self.call(PATHS["LeaseTimeToLive"], request, LeaseTimeToLiveResponse)
 
     def keep_alive(self, lease: int) -> int:
         """Renew a lease once. The response is a LeaseKeepAliveResponse, whose TTL is 0 if the lease does not exist."""
-        token = self._open("/etcdserverpb.Lease/LeaseKeepAlive", _kept_alive)
+        token = self._open(PATHS["LeaseKeepAlive"], _kept_alive)
         self.send(token, LeaseKeepAliveRequest(ID=lease).SerializeToString(), last=True)
         return token
 
@@ -361,7 +360,7 @@ class NodeApi(Generic[O_co]):
 
     def snapshot(self) -> int:
         """Request the store as a file. StreamMessages with a SnapshotResponse each arrive until StreamEnded."""
-        token = self.open_stream("/etcdserverpb.Maintenance/Snapshot")
+        token = self.open_stream(PATHS["Snapshot"])
         self.send(token, SnapshotRequest().SerializeToString(), last=True)
         return token
 

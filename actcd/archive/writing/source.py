@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from actcd.archive.format.layout import AuthVersion, Checkpoint, Lease
 from actcd.client.blocking.caller import Caller, Login
 from actcd.client.errors import Compacted, EtcdError, Unavailable, error_of
-from actcd.client.methods import MEMBERS, RANGE, TIME_TO_LIVE, WATCH, Method
+from actcd.client.methods import MEMBERS, METHODS, RANGE, TIME_TO_LIVE, WATCH, Method
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Iterator, Sequence
     from typing import BinaryIO
 
     from google.protobuf.message import Message
@@ -24,19 +24,13 @@ if TYPE_CHECKING:
     from actcd.client.blocking.caller import Exchange, Line
     from actcd.client.settings import Settings
 
-SNAPSHOT: Final = Method(
-    "/etcdserverpb.Maintenance/Snapshot", "snapshot", rpc.SnapshotResponse, repeatable=True, needs_leader=False
-)
-HASH_KV: Final = Method("/etcdserverpb.Maintenance/HashKV", "hash", rpc.HashKVResponse, repeatable=True)
-AUTH_STATUS: Final = Method("/etcdserverpb.Auth/AuthStatus", "auth status", rpc.AuthStatusResponse, repeatable=True)
-STATUS: Final = Method("/etcdserverpb.Maintenance/Status", "status", rpc.StatusResponse, repeatable=True)
-CALLS: Final[Mapping[str, tuple[type[Message], type[Message]]]] = {
-    RANGE.path: (rpc.RangeRequest, rpc.RangeResponse),
-    TIME_TO_LIVE.path: (rpc.LeaseTimeToLiveRequest, rpc.LeaseTimeToLiveResponse),
-    HASH_KV.path: (rpc.HashKVRequest, rpc.HashKVResponse),
-    STATUS.path: (rpc.StatusRequest, rpc.StatusResponse),
-    MEMBERS.path: (rpc.MemberListRequest, rpc.MemberListResponse),
-    AUTH_STATUS.path: (rpc.AuthStatusRequest, rpc.AuthStatusResponse),
+SNAPSHOT: Final = METHODS["Snapshot"]._replace(verb="snapshot")
+HASH_KV: Final = METHODS["HashKV"]._replace(verb="hash", needs_leader=True)
+AUTH_STATUS: Final = METHODS["AuthStatus"]._replace(verb="auth status")
+STATUS: Final = METHODS["Status"]._replace(verb="status", needs_leader=True)
+CALLS: Final = {
+    method.path: (method.request, method.response)
+    for method in (RANGE, TIME_TO_LIVE, HASH_KV, STATUS, MEMBERS, AUTH_STATUS)
 }
 """The types of request and response of all methods with a single response."""
 ALL_KEYS: Final = b"\0"

@@ -12,16 +12,17 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from actcd.cli.cert.authority import Authority, Holder, new_authority, new_key
-from actcd.cli.client.connection import RANGE, CommandClient, Method, Settings
+from actcd.cli.client.connection import CommandClient, Settings
 from actcd.cli.client.errors import CallError
 from actcd.cli.data.restore import RestoreOptions, restore
 from actcd.client.blocking.admin import Admin
+from actcd.client.methods import METHODS
 from actcd.config.urls import parse_initial_cluster, parse_urls
 from actcd.daemon.embed import ConfigError, Node, NodeError, StartError
 from actcd.files.filesystem import DISK
 from actcd.files.streams import new_file
 from actcd.net.ports import LOOPBACK
-from actcd.proto.rpc_pb2 import HashKVRequest, HashKVResponse, RangeRequest
+from actcd.proto.rpc_pb2 import HashKVRequest, RangeRequest
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -31,7 +32,6 @@ if TYPE_CHECKING:
     from actcd.core.progress import ReportProgress
 
 _NAME: Final = "drill"
-_HASH_KV: Final = Method("/etcdserverpb.Maintenance/HashKV", HashKVResponse, reads=True)
 _CERTIFICATE_DAYS: Final = 7
 _CONNECT_S: Final = 60.0
 _PATIENCE_S: Final = 3600.0
@@ -135,11 +135,11 @@ class Copy:
         """Ask the member as a client, about *revision*, because leases may expire meanwhile. Raises CopyFailed."""
         all_keys = RangeRequest(key=b"\0", range_end=b"\0", revision=revision, count_only=True)
         with _failures(), CommandClient(self._connection) as client:
-            hashed = client.call(_HASH_KV, HashKVRequest(revision=revision))
+            hashed = client.call(METHODS["HashKV"], HashKVRequest(revision=revision))
             return Contents(
                 hashed.hash,
                 hashed.compact_revision,
-                client.call(RANGE, all_keys).count,
+                client.call(METHODS["Range"], all_keys).count,
                 client.administer(Admin.users),
                 client.administer(Admin.roles),
                 client.administer(Admin.is_auth_enabled),

@@ -23,13 +23,13 @@ from actcd.cli.archive.common import (
 )
 from actcd.cli.archive.points import chosen_point, is_foreign, owner_of
 from actcd.cli.archive.showing import key_text, value_text
-from actcd.cli.client.connection import LEASE_LEASES, RANGE, TXN
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CallError, CommandError
 from actcd.cli.client.options import GLOBAL, client_of
 from actcd.cli.tools.commands import Command, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.errors import EtcdError
 from actcd.client.items import encode, item_of, prefix_end
+from actcd.client.methods import METHODS
 from actcd.core.printable import printable
 from actcd.proto.rpc_pb2 import LeaseLeasesRequest, RangeRequest
 
@@ -60,13 +60,13 @@ def _restore_keys(given: Invocation) -> None:
         )
     with reported(), client_of(given) as client:
         archive = opened_for_state(url, given)
-        header = client.call(LEASE_LEASES, LeaseLeasesRequest()).header
+        header = client.call(METHODS["LeaseLeases"], LeaseLeasesRequest()).header
         if not given[_OTHER_CLUSTER]:
             _check_owner(archive, header.cluster_id)
         point = chosen_point(
             archive, given, 0 if is_foreign(owner_of(archive), [header.cluster_id]) else header.revision
         )
-        leases = {0, *(lease.ID for lease in client.call(LEASE_LEASES, LeaseLeasesRequest()).leases)}
+        leases = {0, *(lease.ID for lease in client.call(METHODS["LeaseLeases"], LeaseLeasesRequest()).leases)}
         archived = archive.range(given[_PREFIX], point)
         if given[_DETACH]:
             archived = [item if item.lease in leases else item._replace(lease=0) for item in archived]
@@ -95,7 +95,7 @@ def _present(client: CommandClient, prefix: bytes) -> Iterator[Item]:
     key, revision = prefix or b"\0", 0
     while True:
         request = RangeRequest(key=key, range_end=prefix_end(prefix), limit=_KEYS_PER_READ, revision=revision)
-        answer = client.call(RANGE, request)
+        answer = client.call(METHODS["Range"], request)
         yield from map(item_of, answer.kvs)
         if not answer.more:
             return
@@ -139,7 +139,7 @@ def _write(client: CommandClient, batch: Sequence[Write]) -> list[tuple[str, str
     """Write *batch*. Return each key that is left, with a guard's refusal, or with "" if it was changed meanwhile."""
     refusal = ""
     try:
-        if client.call(TXN, transaction(batch)).succeeded:
+        if client.call(METHODS["Txn"], transaction(batch)).succeeded:
             return []
     except CallError as error:
         refusal = error.__cause__.server_text if isinstance(error.__cause__, EtcdError) else ""

@@ -30,22 +30,21 @@ from actcd.cli.archive.common import (
     print_note,
     reported,
 )
-from actcd.cli.client.connection import Method
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import DISCOVERY_SRV, ENDPOINTS, GLOBAL, client_of
 from actcd.cli.tools.commands import Command
 from actcd.cli.tools.output import Progress, put_line
+from actcd.client.methods import METHODS
 from actcd.core.mvcc.upkeep.compaction import NEVER
 from actcd.core.sizes import human_size
 from actcd.files.unfinished import unfinished_folder
-from actcd.proto.rpc_pb2 import HashKVRequest, HashKVResponse
+from actcd.proto.rpc_pb2 import HashKVRequest
 
 if TYPE_CHECKING:
     from actcd.archive.format.catalog import Entry
     from actcd.archive.reading.restoring import Plan
     from actcd.cli.tools.commands import Invocation
 
-_HASH_KV = Method("/etcdserverpb.Maintenance/HashKV", HashKVResponse, reads=True)
 _LIVE = replace(ENDPOINTS, default="", meaning="Also compare the last archived state with this running cluster")
 
 
@@ -126,9 +125,9 @@ def _compared(plan: Plan, given: Invocation) -> str:
     point = plan.point
     try:
         with client_of(given) as client:
-            live = client.call(_HASH_KV, HashKVRequest(revision=point.revision))
+            live = client.call(METHODS["HashKV"], HashKVRequest(revision=point.revision))
             if max(live.compact_revision, 0) < plan.state.compact_revision:  # the stored hash of that compaction
-                live = client.call(_HASH_KV, HashKVRequest())
+                live = client.call(METHODS["HashKV"], HashKVRequest())
                 if live.header.revision != point.revision:
                     raise CommandError(f"the cluster has compacted {described(point)}: try again")
     except CallError as error:

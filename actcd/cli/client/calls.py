@@ -12,8 +12,8 @@ if TYPE_CHECKING:
 
     from google.protobuf.message import Message
 
-    from actcd.cli.client.connection import Method
     from actcd.cli.tools.commands import Invocation
+    from actcd.client.methods import Method
 
     Said = str | Callable[[Any, Any], Iterable[str]] | None
 

@@ -7,21 +7,22 @@ from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import actcd.daemon  # noqa: F401 - before any compiled module is imported
-from actcd.cli.client.connection import RANGE, SNAPSHOT, CommandClient, Method, named
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.tools.output import Progress
+from actcd.client.methods import METHODS, methods_in
 from actcd.core.mvcc.key_encoding import prefix_range
 from actcd.core.usage.disk_usage import DiskUsage, Usage, UsageCounter
+from actcd.proto import usage_pb2
 from actcd.proto.rpc_pb2 import RangeRequest, SnapshotRequest
-from actcd.proto.usage_pb2 import DiskUsageRequest, DiskUsageResponse
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
+    from actcd.cli.client.connection import CommandClient
     from actcd.core.usage.disk_usage import Version
+    from actcd.proto.usage_pb2 import DiskUsageRequest, DiskUsageResponse
 
-DISK_USAGE: Final = Method("/actcdpb.Usage/DiskUsage", DiskUsageResponse, reads=True)
-RANGE_STREAM: Final = named("RangeStream")
+DISK_USAGE: Final = methods_in(usage_pb2)["DiskUsage"]
 UNIMPLEMENTED: Final = "rpc error: code = Unimplemented"
 DENIED: Final = "permission denied"
 PAGE_BYTES: Final = 8 << 20
@@ -94,7 +95,7 @@ def _usage(entry: DiskUsageResponse.Entry) -> Usage:
 def _count_download(client: CommandClient, request: DiskUsageRequest) -> DiskUsage:
     with TemporaryFile() as file:  # without a name, so that not even a kill leaves a copy of the store
         with Progress() as download:
-            for response in client.stream(SNAPSHOT, SnapshotRequest(), last=True):
+            for response in client.stream(METHODS["Snapshot"], SnapshotRequest(), last=True):
                 file.write(response.blob)
                 download("bytes", file.tell(), file.tell() + response.remaining_bytes)
         file.flush()
@@ -105,8 +106,10 @@ def _count_download(client: CommandClient, request: DiskUsageRequest) -> DiskUsa
 def _streamed_versions(client: CommandClient, prefix: bytes, progress: Progress) -> Iterator[list[Version]]:
     """Return the live versions from etcd 3.7 or later, which visits each key once."""
     key, range_end = prefix_range(prefix)
-    total = client.call(RANGE, RangeRequest(key=key, range_end=range_end, count_only=True, serializable=True)).count
-    chunks = client.stream(RANGE_STREAM, RangeRequest(key=key, range_end=range_end, serializable=True), last=True)
+    counting = RangeRequest(key=key, range_end=range_end, count_only=True, serializable=True)
+    total = client.call(METHODS["Range"], counting).count
+    request = RangeRequest(key=key, range_end=range_end, serializable=True)
+    chunks = client.stream(METHODS["RangeStream"], request, last=True)
     return _shown(([(kv.key, kv.ByteSize()) for kv in each.range_response.kvs] for each in chunks), total, progress)
 
 
@@ -114,7 +117,7 @@ def _paged_versions(client: CommandClient, prefix: bytes, progress: Progress) ->
     key, range_end = prefix_range(prefix)
     limit, count = 16, 0
     while True:
-        page = client.call(RANGE, RangeRequest(key=key, range_end=range_end, limit=limit, serializable=True))
+        page = client.call(METHODS["Range"], RangeRequest(key=key, range_end=range_end, limit=limit, serializable=True))
         versions = [(kv.key, kv.ByteSize()) for kv in page.kvs]
         progress("keys", count + len(versions), count + page.count)
         yield versions

@@ -8,15 +8,15 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client import connection
 from actcd.cli.client.calls import calling
-from actcd.cli.client.connection import CommandClient, Method, named
+from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import ENDPOINTS, GLOBAL, client_of, print_options, settings_of
 from actcd.cli.client.printing import EndpointHash, EndpointHealth, EndpointStatus, print_response
 from actcd.cli.tools.commands import Command, number_option, switch
 from actcd.cli.tools.output import put_line
 from actcd.client.blocking.admin import Admin
+from actcd.client.methods import METHODS, Method
 from actcd.config.durations import format_duration
 from actcd.proto.rpc_pb2 import (
     AlarmRequest,
@@ -46,17 +46,17 @@ def each_endpoint(given: Invocation) -> list[Settings]:
     endpoints = list(settings.endpoints)
     if given[WHOLE_CLUSTER]:
         with CommandClient(settings) as client:
-            members = client.call(connection.MEMBER_LIST, MemberListRequest(linearizable=True)).members
+            members = client.call(METHODS["MemberList"], MemberListRequest(linearizable=True)).members
         endpoints = [url for member in members for url in member.clientURLs]
     return [settings._replace(endpoints=(endpoint,)) for endpoint in endpoints]
 
 
 def _status(given: Invocation) -> None:
-    _ask_each(given, connection.STATUS, StatusRequest(), EndpointStatus, "status")
+    _ask_each(given, METHODS["Status"], StatusRequest(), EndpointStatus, "status")
 
 
 def _hash(given: Invocation) -> None:
-    _ask_each(given, named("HashKV"), HashKVRequest(revision=given[_REVISION]), EndpointHash, "hash")
+    _ask_each(given, METHODS["HashKV"], HashKVRequest(revision=given[_REVISION]), EndpointHash, "hash")
 
 
 def _ask_each(
@@ -103,7 +103,7 @@ def health_of(settings: Settings, *, login_optional: bool = False) -> EndpointHe
     try:
         with CommandClient(settings) as client:
             try:
-                client.call(connection.RANGE, RangeRequest(key=b"health"))
+                client.call(METHODS["Range"], RangeRequest(key=b"health"))
             except CallError as failed:
                 if str(failed) != _DENIED:  # this error requires a quorum, too
                     raise
@@ -198,7 +198,7 @@ ALARM = Command(
         Command(
             "list",
             "Print all active alarms.",
-            calling(connection.ALARM, lambda _: AlarmRequest(action=AlarmRequest.GET)),
+            calling(METHODS["Alarm"], lambda _: AlarmRequest(action=AlarmRequest.GET)),
             examples=("actcd alarm list",),
             shared=GLOBAL,
         ),

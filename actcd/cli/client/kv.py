@@ -9,7 +9,6 @@ import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client import connection
 from actcd.cli.client.calls import calling
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.options import COMMAND_TIMEOUT, GLOBAL, client_of, print_options
@@ -18,6 +17,7 @@ from actcd.cli.names import has_etcds_name
 from actcd.cli.tools.commands import Command, Word, choice_option, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.items import prefix_end
+from actcd.client.methods import METHODS
 from actcd.config.errors import BadValue
 from actcd.config.whole_numbers import INT64_MAX, parse_number
 from actcd.inputs.files import DATA_BYTES_MAX, read_rest
@@ -193,11 +193,11 @@ def _get(given: Invocation) -> None:
     request = range_request(given)
     with client_of(given) as client:
         if given[_STREAM]:
-            response, method = RangeResponse(), connection.named("RangeStream")
+            response, method = RangeResponse(), METHODS["RangeStream"]
             for chunk in client.stream(method, request, last=True, timeout_s=given[COMMAND_TIMEOUT]):
                 response.MergeFrom(chunk.range_response)
         else:
-            response = client.call(connection.RANGE, request)
+            response = client.call(METHODS["Range"], request)
         print_response(response, options)
 
 
@@ -210,7 +210,7 @@ def _delete(given: Invocation) -> None:
         )
         time.sleep(SECOND_THOUGHT_S)
     with client_of(given) as client:
-        print_response(client.call(connection.DELETE_RANGE, request), options)
+        print_response(client.call(METHODS["DeleteRange"], request), options)
 
 
 def _compact(given: Invocation) -> None:
@@ -220,7 +220,7 @@ def _compact(given: Invocation) -> None:
     except BadValue as error:
         raise CommandError(f"{text!r} is not a revision: {error}") from None
     with client_of(given) as client:
-        client.call(connection.COMPACT, CompactionRequest(revision=revision, physical=given[_PHYSICAL]))
+        client.call(METHODS["Compact"], CompactionRequest(revision=revision, physical=given[_PHYSICAL]))
     put_line(f"compacted revision {text}")
 
 
@@ -228,7 +228,7 @@ PUT = Command(
     "put",
     "Set the value of a key.\n\nWithout VALUE, the value is read from standard input. Put '--' before a key or value "
     "that begins with a dash.",
-    calling(connection.PUT, put_request),
+    calling(METHODS["Put"], put_request),
     (_KEY, Word("VALUE", "The value, any text", optional=True)),
     (_LEASE, PREVIOUS, _IGNORE_VALUE, _IGNORE_LEASE),
     examples=(

@@ -15,6 +15,7 @@ from actcd.cli.client.printing import print_response
 from actcd.cli.tools.commands import Command, Word, switch
 from actcd.cli.tools.output import put_line
 from actcd.client.errors import LeaseNotFound
+from actcd.client.methods import METHODS
 from actcd.config.errors import BadValue
 from actcd.config.whole_numbers import INT64_MAX, parse_number
 from actcd.inputs.kinds import Input
@@ -54,7 +55,7 @@ def _grant(given: Invocation) -> None:
         raise CommandError(f"bad TTL ({given.word(0)!r}), expecting seconds: {error}", EXIT_BAD_ARGUMENTS) from None
     with client_of(given) as client:
         try:
-            print_response(client.call(connection.LEASE_GRANT, LeaseGrantRequest(TTL=ttl_s)), options)
+            print_response(client.call(METHODS["LeaseGrant"], LeaseGrantRequest(TTL=ttl_s)), options)
         except CallError as error:
             raise CommandError(f"failed to grant lease ({error})") from error
 
@@ -64,7 +65,7 @@ def _revoke(given: Invocation) -> None:
     options = print_options(given)._replace(said=(f"lease {lease_id:016x} revoked",))
     with client_of(given) as client:
         try:
-            print_response(client.call(connection.LEASE_REVOKE, LeaseRevokeRequest(ID=lease_id)), options)
+            print_response(client.call(METHODS["LeaseRevoke"], LeaseRevokeRequest(ID=lease_id)), options)
         except CallError as error:
             raise CommandError(f"failed to revoke lease ({error})") from error
 
@@ -73,14 +74,14 @@ def _time_to_live(given: Invocation) -> None:
     options = print_options(given)._replace(with_keys=given[_KEYS])
     request = LeaseTimeToLiveRequest(ID=_lease_id(given), keys=options.with_keys)
     with client_of(given) as client:
-        print_response(client.call(connection.LEASE_TIME_TO_LIVE, request), options)
+        print_response(client.call(METHODS["LeaseTimeToLive"], request), options)
 
 
 def _keep_alive(given: Invocation) -> None:
     options, lease_id = print_options(given), _lease_id(given)
     if given[_ONCE]:
         with client_of(given) as client:
-            renewed = client.call(connection.LEASE_KEEP_ALIVE, LeaseKeepAliveRequest(ID=lease_id))
+            renewed = client.call(METHODS["LeaseKeepAlive"], LeaseKeepAliveRequest(ID=lease_id))
         if renewed.TTL <= 0:
             raise CommandError("etcdserver: requested lease not found", EXIT_BAD_CONNECTION)
         print_response(renewed, options)
@@ -149,7 +150,7 @@ LEASE = Command(
         Command(
             "list",
             "Print the ids of all leases.",
-            calling(connection.LEASE_LEASES, lambda _: LeaseLeasesRequest()),
+            calling(METHODS["LeaseLeases"], lambda _: LeaseLeasesRequest()),
             examples=("actcd lease list",),
             shared=GLOBAL,
         ),

@@ -5,9 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client import connection
 from actcd.cli.client.calls import calling
-from actcd.cli.client.connection import named
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CallError, CommandError
 from actcd.cli.client.kv import CONSISTENCY, hexadecimal
 from actcd.cli.client.options import GLOBAL, client_of, print_options, settings_of
@@ -15,6 +13,7 @@ from actcd.cli.client.printing import print_response
 from actcd.cli.client.quoting import quote
 from actcd.cli.tools.commands import Command, Word, switch, text_option
 from actcd.client.blocking.admin import NO_LEADER_ENDPOINT
+from actcd.client.methods import METHODS
 from actcd.proto import rpc_pb2
 from actcd.proto.rpc_pb2 import (
     DowngradeRequest,
@@ -43,7 +42,7 @@ def _by_id(name: str, meaning: str, done: str) -> Command:
     method = f"Member{name.capitalize()}"
     request = getattr(rpc_pb2, f"{method}Request")
     run = calling(
-        named(method),
+        METHODS[method],
         lambda given: request(ID=_member_id(given)),
         f"Member {{request.ID:16x}} {done} cluster {{answer.header.cluster_id:16x}}",
     )
@@ -53,7 +52,8 @@ def _by_id(name: str, meaning: str, done: str) -> Command:
 def _add(given: Invocation) -> None:
     options, urls = print_options(given), given[_PEER_URLS]
     with client_of(given) as client:
-        answer = client.call(named("MemberAdd"), MemberAddRequest(peerURLs=urls.split(","), isLearner=given[_LEARNER]))
+        request = MemberAddRequest(peerURLs=urls.split(","), isLearner=given[_LEARNER])
+        answer = client.call(METHODS["MemberAdd"], request)
     print_response(answer, options._replace(said=tuple(_added(answer, given.word(0), urls))))
 
 
@@ -92,7 +92,8 @@ def _downgrade(name: str, meaning: str, words: tuple[Word, ...] = _VERSION) -> C
 
     said = f"Downgrade {name} success, cluster version {{answer.version}}"
     example = f"actcd downgrade {name}{' 3.6' if words else ''}"
-    return Command(name, meaning, calling(named("Downgrade"), request, said), words, examples=(example,), shared=GLOBAL)
+    run = calling(METHODS["Downgrade"], request, said)
+    return Command(name, meaning, run, words, examples=(example,), shared=GLOBAL)
 
 
 MEMBER = Command(
@@ -102,7 +103,7 @@ MEMBER = Command(
         Command(
             "list",
             "Print id, state, name, peer URLs and client URLs of each member, and whether it is a learner.",
-            calling(connection.MEMBER_LIST, lambda given: MemberListRequest(linearizable=given[CONSISTENCY] == "l")),
+            calling(METHODS["MemberList"], lambda given: MemberListRequest(linearizable=given[CONSISTENCY] == "l")),
             (),
             (CONSISTENCY,),
             examples=("actcd member list -w table",),
@@ -122,7 +123,7 @@ MEMBER = Command(
             "update",
             "Change the peer URLs of a member.",
             calling(
-                named("MemberUpdate"),
+                METHODS["MemberUpdate"],
                 lambda given: MemberUpdateRequest(ID=_member_id(given), peerURLs=given[_PEER_URLS].split(",")),
                 "Member {request.ID:16x} updated in cluster {answer.header.cluster_id:16x}",
             ),

@@ -17,15 +17,17 @@ from typing import TYPE_CHECKING, Final
 
 import actcd.daemon  # noqa: F401 - before any compiled module is imported
 from actcd.cli.client import top_tables
-from actcd.cli.client.connection import CommandClient, Method
+from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.du_sources import DENIED, UNIMPLEMENTED
 from actcd.cli.client.endpoints import WHOLE_CLUSTER, each_endpoint
 from actcd.cli.client.errors import CommandError
 from actcd.cli.client.usage_output import FORMAT, SHARED, put_text
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import BadArguments, Command, choice_option, duration_option, number_option
+from actcd.client.methods import methods_in
 from actcd.core.printable import printable
 from actcd.core.usage.load import DURATION_S_MAX, DURATION_S_MIN, ROWS_MAX
+from actcd.proto import usage_pb2
 from actcd.proto.usage_pb2 import TopRequest, TopResponse
 
 if TYPE_CHECKING:
@@ -37,7 +39,7 @@ if TYPE_CHECKING:
     Results = dict[str, TopResponse | str]
     """The latest response of each endpoint, or its error."""
 
-TOP: Final = Method("/actcdpb.Usage/Top", TopResponse)
+TOP: Final = methods_in(usage_pb2)["Top"]
 """Not repeated by the client, because the screen would show old figures for a lost member until the timeout."""
 _INTERVAL = duration_option("interval", "Duration of each measurement", 1.0)
 _SORT = choice_option("sort", "Order of the rows; in a terminal also the keys t, r and b", tuple(top_tables.ORDERS))

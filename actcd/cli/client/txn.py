@@ -11,7 +11,6 @@ import sys
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client import connection
 from actcd.cli.client.errors import EXIT_INVALID_INPUT, CommandError
 from actcd.cli.client.kv import DELETE, GET, PUT, delete_request, put_request, range_request
 from actcd.cli.client.options import GLOBAL, client_of, print_options
@@ -19,6 +18,7 @@ from actcd.cli.client.printing import print_response
 from actcd.cli.client.quoting import QuotingError, split, unquote
 from actcd.cli.tools.commands import BadArguments, Command, HelpWanted, read, switch
 from actcd.cli.tools.output import put_line
+from actcd.client.methods import METHODS
 from actcd.inputs.files import read_lines
 from actcd.proto.rpc_pb2 import Compare, RequestOp, TxnRequest
 
@@ -103,7 +103,7 @@ def _txn(given: Invocation) -> None:
         failure=[parse_request(line) for line in _part("failure requests (get, put, del)", interactive=interactive)],
     )
     with client_of(given) as client:
-        print_response(client.call(connection.TXN, request), options)
+        print_response(client.call(METHODS["Txn"], request), options)
 
 
 TXN = Command(

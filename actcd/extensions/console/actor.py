@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple, final
 
 from actcd.actors.messages.extension import PeerStatus
+from actcd.client.methods import PATHS
 from actcd.extension import (
     ANONYMOUS,
     Actors,
@@ -217,7 +218,7 @@ class ConsoleActor(ExtensionActor):
         request = filled(pb.AuthenticateRequest(), question)
         name = request.name
         caller = Caller(visitor.caller.peer, ANONYMOUS)
-        await self._pending.call("/etcdserverpb.Auth/Authenticate", request, pb.AuthenticateResponse, caller)
+        await self._pending.call(PATHS["Authenticate"], request, pb.AuthenticateResponse, caller)
         asked = visitor.asked
         if name not in asked.rules.users:
             raise Denied(503, "This member does not know the user yet. Please try again.")

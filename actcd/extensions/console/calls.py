@@ -5,64 +5,30 @@ The pages use the same JSON as the gateway.  Calls are made with the permissions
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from google.protobuf.json_format import MessageToDict, ParseDict, ParseError
 
+from actcd.client.methods import METHODS, Method
 from actcd.extensions.console.access import Denied
 from actcd.proto import rpc_pb2 as pb
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from google.protobuf.message import Message
 
 
 R = TypeVar("R", bound="Message")
 
 
-class Method(NamedTuple):
-    """A method, and the types of its messages."""
-
-    path: str
-    request: type[Message]
-    response: type[Message]
+def _methods(*names: str) -> dict[str, Method]:
+    """Return methods by the pages' names for them, such as KV/Range."""
+    return {METHODS[name].path.partition(".")[2]: METHODS[name] for name in names}
 
 
-def _methods(**services: Mapping[str, tuple[type[Message], type[Message]]]) -> dict[str, Method]:
-    return {
-        f"{service}/{name}": Method(f"/etcdserverpb.{service}/{name}", *kinds)
-        for service, methods in services.items()
-        for name, kinds in methods.items()
-    }
-
-
-READS: Final = _methods(
-    KV={"Range": (pb.RangeRequest, pb.RangeResponse), "Txn": (pb.TxnRequest, pb.TxnResponse)},
-    Lease={
-        "LeaseLeases": (pb.LeaseLeasesRequest, pb.LeaseLeasesResponse),
-        "LeaseTimeToLive": (pb.LeaseTimeToLiveRequest, pb.LeaseTimeToLiveResponse),
-    },
-    Auth={
-        "UserList": (pb.AuthUserListRequest, pb.AuthUserListResponse),
-        "UserGet": (pb.AuthUserGetRequest, pb.AuthUserGetResponse),
-        "RoleList": (pb.AuthRoleListRequest, pb.AuthRoleListResponse),
-        "RoleGet": (pb.AuthRoleGetRequest, pb.AuthRoleGetResponse),
-    },
-)
+READS: Final = _methods("Range", "Txn", "LeaseLeases", "LeaseTimeToLive", "UserList", "UserGet", "RoleList", "RoleGet")
 """Methods that are always allowed.  Transactions that write are allowed only with the option ``changes``."""
 
-CHANGES: Final = _methods(
-    KV={
-        "Compact": (pb.CompactionRequest, pb.CompactionResponse),
-    },
-    Lease={"LeaseRevoke": (pb.LeaseRevokeRequest, pb.LeaseRevokeResponse)},
-    Maintenance={
-        "MoveLeader": (pb.MoveLeaderRequest, pb.MoveLeaderResponse),
-        "Defragment": (pb.DefragmentRequest, pb.DefragmentResponse),
-        "Alarm": (pb.AlarmRequest, pb.AlarmResponse),
-    },
-)
+CHANGES: Final = _methods("Compact", "LeaseRevoke", "MoveLeader", "Defragment", "Alarm")
 """Methods that are allowed only with the option ``changes``."""
 
 

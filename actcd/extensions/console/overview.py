@@ -6,6 +6,7 @@ from collections import defaultdict
 from itertools import count
 from typing import TYPE_CHECKING, Final, cast
 
+from actcd.client.methods import PATHS
 from actcd.core.seats.failing_extensions import FailingExtension, failing_extensions
 from actcd.extensions.console.access import Denied
 from actcd.extensions.console.advice import notices
@@ -98,9 +99,7 @@ class Overview:
         if not isinstance(since, int | float):
             raise Denied(400, "since is not a number")
         await self.sample(WATCHED_S)
-        listed = await self._pending.call(
-            "/etcdserverpb.Cluster/MemberList", pb.MemberListRequest(), pb.MemberListResponse
-        )
+        listed = await self._pending.call(PATHS["MemberList"], pb.MemberListRequest(), pb.MemberListResponse)
         status = await self._ask_all(listed.members)
         members = [self._member(each, status) for each in sorted(listed.members, key=lambda each: each.name)]
         archives = archives_in(self._metrics)
@@ -132,7 +131,7 @@ class Overview:
         return {"known": bool((await self._status()).leader)}
 
     async def _status(self) -> pb.StatusResponse:
-        return await self._pending.call("/etcdserverpb.Maintenance/Status", pb.StatusRequest(), pb.StatusResponse)
+        return await self._pending.call(PATHS["Status"], pb.StatusRequest(), pb.StatusResponse)
 
     async def _ask_all(self, members: Sequence[pb.Member]) -> pb.StatusResponse:
         """Ask all *members* at the same time, so that their indexes can be compared.  Return this member's status."""

@@ -10,6 +10,7 @@ from pathlib import Path
 from threading import Thread
 from typing import TYPE_CHECKING, Any, Final, cast
 
+from actcd.client.methods import PATHS
 from actcd.core.watch_position import WatchPosition
 from actcd.extension import (
     Actors,
@@ -72,13 +73,12 @@ class Pages:
     async def leases(self, visitor: Visitor, _question: Question) -> Answer:
         """Return the leases that expire first, with some of their keys if the user can read those."""
         caller = visitor.caller
-        path = "/etcdserverpb.Lease/"
-        found = await self._pending.call(path + "LeaseLeases", pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse, caller)
+        found = await self._pending.call(PATHS["LeaseLeases"], pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse, caller)
         leases: list[dict[str, Any]] = []
         for lease in found.leases[:LEASES_MAX]:
             request = pb.LeaseTimeToLiveRequest(ID=lease.ID, keys=True)
             try:
-                left = await self._pending.call(path + "LeaseTimeToLive", request, pb.LeaseTimeToLiveResponse, caller)
+                left = await self._pending.call(PATHS["LeaseTimeToLive"], request, pb.LeaseTimeToLiveResponse, caller)
             except Denied:  # the user cannot read their keys
                 continue
             if left.TTL > 0:
@@ -102,7 +102,7 @@ class Pages:
         """Return archived changes of *key* before the revision *before*, if the user can read the key."""
         key, before = binary(question, "key"), whole(question, "before")
         request = pb.RangeRequest(key=key, count_only=True, serializable=True)
-        header = (await self._pending.call("/etcdserverpb.KV/Range", request, pb.RangeResponse, visitor.caller)).header
+        header = (await self._pending.call(PATHS["Range"], request, pb.RangeResponse, visitor.caller)).header
         archives = await self._overview.archives()
         if not archives:
             raise Denied(404, "This member has no archive.")

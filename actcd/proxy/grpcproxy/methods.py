@@ -4,70 +4,42 @@ from __future__ import annotations
 
 from typing import Final
 
-RANGE: Final = "/etcdserverpb.KV/Range"
-RANGE_STREAM: Final = "/etcdserverpb.KV/RangeStream"
-PUT: Final = "/etcdserverpb.KV/Put"
-DELETE_RANGE: Final = "/etcdserverpb.KV/DeleteRange"
-TXN: Final = "/etcdserverpb.KV/Txn"
-REVOKE: Final = "/etcdserverpb.Lease/LeaseRevoke"
-COMPACT: Final = "/etcdserverpb.KV/Compact"
-MEMBER_LIST: Final = "/etcdserverpb.Cluster/MemberList"
-STATUS: Final = "/etcdserverpb.Maintenance/Status"
-WATCH: Final = "/etcdserverpb.Watch/Watch"
-KEEP_ALIVE: Final = "/etcdserverpb.Lease/LeaseKeepAlive"
-HEALTH_CHECK: Final = "/grpc.health.v1.Health/Check"
+from actcd.client.methods import PATHS, READ_PATHS
 
+RANGE: Final = PATHS["Range"]
+RANGE_STREAM: Final = PATHS["RangeStream"]
+PUT: Final = PATHS["Put"]
+DELETE_RANGE: Final = PATHS["DeleteRange"]
+TXN: Final = PATHS["Txn"]
+GRANT: Final = PATHS["LeaseGrant"]
+REVOKE: Final = PATHS["LeaseRevoke"]
+COMPACT: Final = PATHS["Compact"]
+MEMBER_LIST: Final = PATHS["MemberList"]
+STATUS: Final = PATHS["Status"]
+ALARM: Final = PATHS["Alarm"]
+WATCH: Final = PATHS["Watch"]
+KEEP_ALIVE: Final = PATHS["LeaseKeepAlive"]
+HEALTH_CHECK: Final = PATHS["HealthCheck"]
+HEALTH_WATCH: Final = PATHS["HealthWatch"]
 
-def paths(service: str, names: str) -> tuple[str, ...]:
-    """Return the full paths of a service's methods."""
-    return tuple(f"/{service}/{name}" for name in names.split())
-
-
-UNARY: Final = (
-    *paths("etcdserverpb.Lease", "LeaseGrant LeaseRevoke LeaseTimeToLive LeaseLeases"),
-    *paths("etcdserverpb.Cluster", "MemberAdd MemberRemove MemberUpdate MemberPromote"),
-    *paths("etcdserverpb.Maintenance", "Alarm Status Defragment Hash HashKV MoveLeader Downgrade"),
-    *paths(
-        "etcdserverpb.Auth",
-        "AuthEnable AuthDisable AuthStatus Authenticate UserAdd UserGet UserList UserDelete UserChangePassword "
-        "UserGrantRole UserRevokeRole RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission",
-    ),
-    *paths("v3electionpb.Election", "Campaign Proclaim Leader Resign"),
-    *paths("v3lockpb.Lock", "Lock Unlock"),
-)
-"""Unary methods that are forwarded unchanged, except for the namespace."""
-
-STREAMS: Final = (
-    RANGE_STREAM,
-    "/etcdserverpb.Maintenance/Snapshot",
-    "/v3electionpb.Election/Observe",
-)
+STREAMS: Final = (RANGE_STREAM, PATHS["Snapshot"], PATHS["Observe"])
 """Streams that are not shared: each has its own stream to a member."""
 
-READS: Final = frozenset(
-    {
-        RANGE,
-        MEMBER_LIST,
-        WATCH,
-        HEALTH_CHECK,
-        "/grpc.health.v1.Health/Watch",
-        RANGE_STREAM,
-        "/etcdserverpb.Maintenance/Snapshot",
-        "/v3electionpb.Election/Observe",
-        "/v3electionpb.Election/Leader",
-        *paths("etcdserverpb.Lease", "LeaseTimeToLive LeaseLeases"),
-        *paths("etcdserverpb.Maintenance", "Status Hash HashKV"),
-        *paths("etcdserverpb.Auth", "AuthStatus Authenticate UserGet UserList RoleGet RoleList"),
-    }
-)
+_HANDLED: Final = (RANGE, PUT, DELETE_RANGE, TXN, COMPACT, MEMBER_LIST, WATCH, KEEP_ALIVE, HEALTH_CHECK, HEALTH_WATCH)
+"""Methods for which the proxy has handlers of its own."""
+
+UNARY: Final = tuple(path for path in PATHS.values() if path not in _HANDLED and path not in STREAMS)
+"""Unary methods that are forwarded unchanged, except for the namespace."""
+
+READS: Final = READ_PATHS - {KEEP_ALIVE}
 """Methods that change nothing.  A read-only proxy forwards only these; transactions and alarms are checked one by
 one."""
 
-REPEATABLE: Final = READS - {WATCH, *STREAMS, "/etcdserverpb.Auth/Authenticate"}
+REPEATABLE: Final = READS - {WATCH, *STREAMS, PATHS["Authenticate"]}
 """Calls that can be repeated at another member."""
 
 RESUMABLE: Final = frozenset({WATCH, KEEP_ALIVE})
 """Streams that the proxy's actors open again after a failure."""
 
-AUTH_CHANGES: Final = frozenset(path for path in UNARY if path.startswith("/etcdserverpb.Auth/") and path not in READS)
+AUTH_CHANGES: Final = frozenset(path for path in UNARY if ".Auth/" in path and path not in READS)
 """Calls that change permissions, and therefore clear the cache."""

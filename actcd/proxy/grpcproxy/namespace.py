@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from actcd.client.items import prefix_end
+from actcd.client.methods import PATHS
 from actcd.client.namespace import KeyNamespace, MethodRewriter
 from actcd.core.errors import EmptyKey
 from actcd.override import override
@@ -28,21 +29,17 @@ class Namespace(KeyNamespace):
         election, lock = election_pb2, lock_pb2
         names = (self._enter_name, self._nothing)
         return super()._passages() | {
-            "/v3lockpb.Lock/Lock": MethodRewriter(lock.LockRequest, names[0], lock.LockResponse, self._leave_key),
-            "/v3lockpb.Lock/Unlock": MethodRewriter(lock.UnlockRequest, self._enter_key, lock.UnlockResponse, names[1]),
-            "/v3electionpb.Election/Campaign": MethodRewriter(
+            PATHS["Lock"]: MethodRewriter(lock.LockRequest, names[0], lock.LockResponse, self._leave_key),
+            PATHS["Unlock"]: MethodRewriter(lock.UnlockRequest, self._enter_key, lock.UnlockResponse, names[1]),
+            PATHS["Campaign"]: MethodRewriter(
                 election.CampaignRequest, names[0], election.CampaignResponse, self._leave_leader
             ),
-            "/v3electionpb.Election/Proclaim": MethodRewriter(
+            PATHS["Proclaim"]: MethodRewriter(
                 election.ProclaimRequest, self._enter_leader, election.ProclaimResponse, names[1]
             ),
-            "/v3electionpb.Election/Leader": MethodRewriter(
-                election.LeaderRequest, names[0], election.LeaderResponse, self._leave_kv
-            ),
-            "/v3electionpb.Election/Observe": MethodRewriter(
-                election.LeaderRequest, names[0], election.LeaderResponse, self._leave_kv
-            ),
-            "/v3electionpb.Election/Resign": MethodRewriter(
+            PATHS["Leader"]: MethodRewriter(election.LeaderRequest, names[0], election.LeaderResponse, self._leave_kv),
+            PATHS["Observe"]: MethodRewriter(election.LeaderRequest, names[0], election.LeaderResponse, self._leave_kv),
+            PATHS["Resign"]: MethodRewriter(
                 election.ResignRequest, self._enter_leader, election.ResignResponse, names[1]
             ),
         }

@@ -16,6 +16,7 @@ from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.serve import Drain
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.client.lease_clock import RETRY_S_MAX
+from actcd.client.methods import PATHS
 from actcd.net.rpc import Code, Status
 from actcd.override import override
 from actcd.proto.kv_pb2 import Event
@@ -139,7 +140,7 @@ class RegistryActor(NodeActor[RegistryMessage]):
         self._left = after
         if self._lease:
             revoke = LeaseRevokeRequest(ID=self._lease).SerializeToString()
-            self._call(CallToken.REVOKE, "/etcdserverpb.Lease/LeaseRevoke", revoke)
+            self._call(CallToken.REVOKE, PATHS["LeaseRevoke"], revoke)
         else:
             after.send()
 
@@ -149,7 +150,7 @@ class RegistryActor(NodeActor[RegistryMessage]):
             if not self._registering and now_s >= self._register_at_s:
                 self._registering = True
                 grant = LeaseGrantRequest(TTL=self._settings.resolver_ttl_s)
-                self._call(CallToken.GRANT, "/etcdserverpb.Lease/LeaseGrant", grant.SerializeToString())
+                self._call(CallToken.GRANT, PATHS["LeaseGrant"], grant.SerializeToString())
         elif now_s > self._expires_s:
             self._logger.warning("this proxy's lease has expired; registering again")
             self._close_session()
@@ -158,13 +159,13 @@ class RegistryActor(NodeActor[RegistryMessage]):
             request = LeaseKeepAliveRequest(ID=self._lease).SerializeToString()
             if not self._lease_stream_open:
                 self._lease_stream_open = True
-                method = "/etcdserverpb.Lease/LeaseKeepAlive"
+                method = PATHS["LeaseKeepAlive"]
                 self._upstream.tell(OpenStream(LEASE_STREAM, method, (), None, self.actor_ref))
             self._upstream.tell(SendMessage(LEASE_STREAM, self.actor_ref, request))
         if not self._following and now_s >= self._follow_at_s:
             self._following = True
             listing = RangeRequest(key=self._prefix, range_end=prefix_end(self._prefix), serializable=True)
-            self._call(CallToken.LIST, "/etcdserverpb.KV/Range", listing.SerializeToString())
+            self._call(CallToken.LIST, PATHS["Range"], listing.SerializeToString())
 
     def _call(self, token: int, method: str, body: bytes) -> None:
         self._upstream.tell(Forward(token, method, body, (), CALL_TIMEOUT_S, self.actor_ref))
@@ -191,7 +192,7 @@ class RegistryActor(NodeActor[RegistryMessage]):
                     value=encode_endpoint(address, self._settings.host_name),
                     lease=self._lease,
                 )
-                self._call(CallToken.PUT, "/etcdserverpb.KV/Put", put.SerializeToString())
+                self._call(CallToken.PUT, PATHS["Put"], put.SerializeToString())
             case CallToken.PUT:
                 self._registering = False
                 ttl_s = self._settings.resolver_ttl_s
@@ -210,7 +211,7 @@ class RegistryActor(NodeActor[RegistryMessage]):
                 for pair in listed.kvs:
                     self._learn(pair.key, pair.value)
                 self._tell_proxies()
-                self._upstream.tell(OpenStream(WATCH_STREAM, "/etcdserverpb.Watch/Watch", (), None, self.actor_ref))
+                self._upstream.tell(OpenStream(WATCH_STREAM, PATHS["Watch"], (), None, self.actor_ref))
 
     # -- the lease ---------------------------------------------------------------------------------------------------
 

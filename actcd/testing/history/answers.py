@@ -9,6 +9,7 @@ from __future__ import annotations
 import operator
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from actcd.client.methods import DELETE, PUT, RANGE, TXN
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.rpc_pb2 import (
     Compare,
@@ -30,12 +31,7 @@ if TYPE_CHECKING:
 
     from actcd.testing.history.revisions import Revisions
 
-KINDS: Final[dict[str, tuple[type[Message], type[Message]]]] = {
-    "/etcdserverpb.KV/Put": (PutRequest, PutResponse),
-    "/etcdserverpb.KV/Range": (RangeRequest, RangeResponse),
-    "/etcdserverpb.KV/DeleteRange": (DeleteRangeRequest, DeleteRangeResponse),
-    "/etcdserverpb.KV/Txn": (TxnRequest, TxnResponse),
-}
+KINDS: Final = {method.path: (method.request, method.response) for method in (PUT, RANGE, DELETE, TXN)}
 """The methods whose responses can be checked, with the types of their messages."""
 
 WHOLE: Final = frozenset(("key", "range_end", "revision", "serializable"))

@@ -4,23 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from actcd.client.methods import METHODS, methods_in
 from actcd.proto import election_pb2, lock_pb2, rpc_pb2
 from actcd.testing.history.answers import KINDS
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterator
 
     from google.protobuf.message import Message
 
-READABLE: Final[Mapping[str, tuple[type[Message], type[Message]]]] = {
-    **KINDS,
-    "/etcdserverpb.Watch/Watch": (rpc_pb2.WatchRequest, rpc_pb2.WatchResponse),
-    "/etcdserverpb.Lease/LeaseRevoke": (rpc_pb2.LeaseRevokeRequest, rpc_pb2.LeaseRevokeResponse),
-    "/v3lockpb.Lock/Lock": (lock_pb2.LockRequest, lock_pb2.LockResponse),
-    "/v3lockpb.Lock/Unlock": (lock_pb2.UnlockRequest, lock_pb2.UnlockResponse),
-    "/v3electionpb.Election/Campaign": (election_pb2.CampaignRequest, election_pb2.CampaignResponse),
-    "/v3electionpb.Election/Proclaim": (election_pb2.ProclaimRequest, election_pb2.ProclaimResponse),
-    "/v3electionpb.Election/Resign": (election_pb2.ResignRequest, election_pb2.ResignResponse),
+_METHODS: Final = METHODS | methods_in(lock_pb2) | methods_in(election_pb2)
+READABLE: Final = KINDS | {
+    _METHODS[name].path: (_METHODS[name].request, _METHODS[name].response)
+    for name in ("Watch", "LeaseRevoke", "Lock", "Unlock", "Campaign", "Proclaim", "Resign")
 }
 """The recorded methods, which are those that concern keys, with the types of their messages."""
 

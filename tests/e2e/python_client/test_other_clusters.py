@@ -5,8 +5,9 @@ from functools import partial
 
 import pytest
 
-from actcd.cli.client.connection import RANGE, CommandClient, Settings
+from actcd.cli.client.connection import CommandClient, Settings
 from actcd.client import Client, EtcdError, Unavailable
+from actcd.client.methods import METHODS
 from actcd.proto.rpc_pb2 import RangeRequest
 from tests.e2e import releases
 from tests.e2e.grpc_proxies import GrpcProxy, actcd_proxy, proxy_of
@@ -166,6 +167,8 @@ def test_only_etcdctl_fails_over_to_another_cluster(clusters, relays, monkeypatc
     monkeypatch.setattr("sys.argv", [name])
     endpoints = (relays[0].endpoint, clusters[1].endpoint, clusters[0].endpoint)
     with CommandClient(Settings(endpoints, user=ROOT_USER, dial_timeout_s=WAIT_S, command_timeout_s=WAIT_S)) as client:
-        client.call(RANGE, RangeRequest(key=b"name"))
+        client.call(METHODS["Range"], RangeRequest(key=b"name"))
         relays[0].close()
-        assert client.call(RANGE, RangeRequest(key=b"name")).kvs[0].value == (b"other" if follows else b"ours")
+        assert client.call(METHODS["Range"], RangeRequest(key=b"name")).kvs[0].value == (
+            b"other" if follows else b"ours"
+        )
