@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from actcd.cli.client.connection import CommandClient, Settings
 from actcd.cli.client.errors import CallError
 from actcd.client.methods import METHODS
 from actcd.core.errors import Compacted
@@ -18,6 +17,7 @@ from actcd.proxy.grpcproxy.namespace import prefix_end
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from actcd.cli.client.connection import CommandClient
     from actcd.proto.kv_pb2 import Event
 
 ALL: Final = b"\0"
@@ -44,15 +44,12 @@ class Store:
     Use it from one thread at a time.  Raises CallError if the node rejects a request.
     """
 
-    def __init__(self, settings: Settings) -> None:
-        """Connect on the first request."""
-        self._settings = settings
-        self._client = CommandClient(settings)
+    def __init__(self, client: CommandClient) -> None:
+        self._client = client
 
     def close(self) -> None:
         """Drop the connection and the token.  The next request gets new ones."""
         self._client.close()
-        self._client = CommandClient(self._settings)
 
     def status(self) -> Any:  # a StatusResponse, which mypy cannot see
         return self._client.call(METHODS["Status"], rpc_pb2.StatusRequest())
@@ -117,8 +114,9 @@ class Store:
         self._client.call(METHODS["LeaseRevoke"], rpc_pb2.LeaseRevokeRequest(ID=lease))
 
     def require_users(self) -> None:
-        """Enable authentication, with the user of this store's settings as the first one."""
-        name, _, password = self._settings.user.partition(":")
+        """Enable authentication, with the user of this store's client as the first one."""
+        name, password = self._client.settings.user, self._client.settings.password
+        assert isinstance(password, str)
         self._client.call(METHODS["UserAdd"], rpc_pb2.AuthUserAddRequest(name=name, password=password))
         self._client.call(METHODS["UserGrantRole"], rpc_pb2.AuthUserGrantRoleRequest(user=name, role=ROOT))
         self._client.call(METHODS["AuthEnable"], rpc_pb2.AuthEnableRequest())

@@ -49,16 +49,7 @@ class MemberClient(Client):
     ) -> None:
         settings = Settings(
             endpoints=[Endpoint("this member", None, tls=False, dial=dial)],
-            user="",
-            password="",
-            timeout_s=TIMEOUT_S,
             connect_timeout_s=TIMEOUT_S,
-            ca=None,
-            cert=None,
-            key=None,
-            verify=True,
-            server_name="",
-            wants_tls=False,
             token=token and (lambda: token),  # with a function, a call is repeated if the permissions change meanwhile
             headers=tuple(headers.items()),
             trace=None if write_headers is None else _add_write_headers,

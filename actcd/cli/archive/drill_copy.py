@@ -12,11 +12,12 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from actcd.cli.cert.authority import Authority, Holder, new_authority, new_key
-from actcd.cli.client.connection import CommandClient, Settings
+from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.errors import CallError
 from actcd.cli.data.restore import RestoreOptions, restore
 from actcd.client.blocking.admin import Admin
 from actcd.client.methods import METHODS
+from actcd.client.settings import Settings
 from actcd.config.urls import parse_initial_cluster, parse_urls
 from actcd.daemon.embed import ConfigError, Node, NodeError, StartError
 from actcd.files.filesystem import DISK
@@ -101,9 +102,8 @@ class Copy:
         ca, cert, key = map(str, _create_certificates(folder))
         tls = {"cert-file": cert, "key-file": key, "trusted-ca-file": ca, "client-cert-auth": True}
         self._node = _PrivateNode(folder / "data", tls)
-        self._connection = Settings(
-            (self._node.url,), ca, cert, key, dial_timeout_s=_CONNECT_S, command_timeout_s=_PATIENCE_S
-        )
+        settings = Settings(ca=ca, cert=cert, key=key, connect_timeout_s=_CONNECT_S, timeout_s=_PATIENCE_S)
+        self._client = CommandClient([self._node.url], settings)
 
     def __enter__(self) -> Self:
         return self
@@ -134,7 +134,7 @@ class Copy:
     def contents(self, revision: int) -> Contents:
         """Ask the member as a client, about *revision*, because leases may expire meanwhile. Raises CopyFailed."""
         all_keys = RangeRequest(key=b"\0", range_end=b"\0", revision=revision, count_only=True)
-        with _failures(), CommandClient(self._connection) as client:
+        with _failures(), self._client as client:
             hashed = client.call(METHODS["HashKV"], HashKVRequest(revision=revision))
             return Contents(
                 hashed.hash,

@@ -21,9 +21,8 @@ from actcd.archive.writing.recording import Recording, read_clocks
 from actcd.archive.writing.source import ClientSource
 from actcd.archive.writing.takeover import adopt
 from actcd.cli.archive.common import KEEP_FLAGS, checked_url, filled_option, objects_at, place, reported
-from actcd.cli.client.connection import client_settings
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
-from actcd.cli.client.options import CONNECTION, settings_of
+from actcd.cli.client.options import CONNECTION, client_of
 from actcd.cli.tools.commands import Command, Word, duration_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.errors import EtcdError
@@ -73,14 +72,14 @@ def _url(given: Invocation) -> str:
 
 def _base(given: Invocation) -> None:
     url, options = _url(given), _options(given)
-    with reported(EtcdError), closing(ClientSource(client_settings(settings_of(given)))) as source:
+    with reported(EtcdError), closing(ClientSource(client_of(given).complete_settings())) as source:
         entry = add_base(source, objects_at(url), options, lambda: read_clocks().wall_ms)
     put_line(f"archived revision {entry.last_revision} in timeline {entry.timeline}: {human_size(entry.size_bytes)}")
 
 
 def _adopt(given: Invocation) -> None:
     url, _ = place(given)
-    with reported(EtcdError), closing(ClientSource(client_settings(settings_of(given)))) as source:
+    with reported(EtcdError), closing(ClientSource(client_of(given).complete_settings())) as source:
         number = adopt(source, objects_at(url), read_clocks().wall_ms)
     put_line(
         f"this cluster continues the archive with timeline {number}, which restores take by default. Members notice "
@@ -101,7 +100,7 @@ def warn_of_other_owner(url: str) -> None:
 
 def _run(given: Invocation) -> None:
     url, options = _url(given), _options(given)
-    settings = client_settings(settings_of(given))
+    settings = client_of(given).complete_settings()
     try:
         warn_of_other_owner(url)
         recording = Recording(ClientSource(settings), open_objects(url), options, make_logger(Logging()))

@@ -8,10 +8,9 @@ from base64 import b64encode
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.du_sources import DENIED, Counted, count_running, count_stopped
 from actcd.cli.client.errors import EXIT_INTERRUPTED, CallError, CommandError
-from actcd.cli.client.options import HEX, settings_of
+from actcd.cli.client.options import HEX, client_of
 from actcd.cli.client.usage_output import FORMAT, SHARED, bar, put_text
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import BadArguments, Command, Word, number_option, text_option
@@ -53,14 +52,14 @@ def _du(given: Invocation) -> None:
         keys_max=given[_KEYS],
         separator=os.fsencode(given[_SEPARATOR]),
     )
-    settings = settings_of(given)
-    timeout_s = max(settings.command_timeout_s, _PAGE_TIMEOUT_S)
+    client = None if given[_FROM] else client_of(given)
     try:
         with interruptible(), Progress() as progress:
-            if given[_FROM]:
+            if client is None:
                 counted = count_stopped(Path(given[_FROM]), request, progress)
             else:
-                with CommandClient(settings._replace(command_timeout_s=timeout_s)) as client:
+                client.settings = client.settings._replace(timeout_s=max(client.settings.timeout_s, _PAGE_TIMEOUT_S))
+                with client:
                     counted = count_running(client, request, progress)
     except CallError as error:
         advice = " (users other than root need a PREFIX that they may read)" if DENIED in str(error) else ""

@@ -9,9 +9,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.calls import calling
-from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.errors import CallError, CommandError
-from actcd.cli.client.options import ENDPOINTS, GLOBAL, client_of, print_options, settings_of
+from actcd.cli.client.options import ENDPOINTS, GLOBAL, client_of, print_options
 from actcd.cli.client.printing import EndpointHash, EndpointHealth, EndpointStatus, print_response
 from actcd.cli.tools.commands import Command, number_option, switch
 from actcd.cli.tools.output import put_line
@@ -30,7 +29,7 @@ from actcd.proto.rpc_pb2 import (
 if TYPE_CHECKING:
     from google.protobuf.message import Message
 
-    from actcd.cli.client.connection import Settings
+    from actcd.cli.client.connection import CommandClient
     from actcd.cli.tools.commands import Invocation
 
 WHOLE_CLUSTER = switch("cluster", "Use all members of the cluster, not only --endpoints")
@@ -40,15 +39,15 @@ _NO_USER: Final = "etcdserver: user name is empty"
 _LOGIN_OPTIONAL = switch("login-optional", "Pass without a user if the member has a quorum; alarms are then not seen")
 
 
-def each_endpoint(given: Invocation) -> list[Settings]:
-    """Return separate settings for each endpoint.  As in etcdctl, --endpoints can select members despite discovery."""
-    settings = settings_of(given, discovers=given[WHOLE_CLUSTER] or ENDPOINTS not in given)
-    endpoints = list(settings.endpoints)
+def each_endpoint(given: Invocation) -> list[CommandClient]:
+    """Return a separate client for each endpoint.  As in etcdctl, --endpoints can select members despite discovery."""
+    client = client_of(given, discovers=given[WHOLE_CLUSTER] or ENDPOINTS not in given)
+    endpoints = client.endpoints
     if given[WHOLE_CLUSTER]:
-        with CommandClient(settings) as client:
+        with client:
             members = client.call(METHODS["MemberList"], MemberListRequest(linearizable=True)).members
         endpoints = [url for member in members for url in member.clientURLs]
-    return [settings._replace(endpoints=(endpoint,)) for endpoint in endpoints]
+    return [client.at(endpoint) for endpoint in endpoints]
 
 
 def _status(given: Invocation) -> None:
@@ -63,10 +62,10 @@ def _ask_each(
     given: Invocation, method: Method, request: Message, kind: type[EndpointStatus | EndpointHash], what: str
 ) -> None:
     options, found, failed = print_options(given), [], False
-    for settings in each_endpoint(given):
-        endpoint = settings.endpoints[0]
+    for client in each_endpoint(given):
+        endpoint = client.endpoints[0]
         try:
-            with CommandClient(settings) as client:
+            with client:
                 found.append(kind(endpoint, client.call(method, request)))
         except CallError as error:
             sys.stderr.write(f"Failed to get the {what} of endpoint {endpoint} ({error})\n")
@@ -78,15 +77,15 @@ def _ask_each(
 
 
 def _health(given: Invocation) -> None:
-    options, endpoints = print_options(given), each_endpoint(given)
+    options, clients = print_options(given), each_endpoint(given)
     check = partial(health_of, login_optional=given[_LOGIN_OPTIONAL])
-    if len(endpoints) == 1:
-        found = [check(endpoints[0])]
+    if len(clients) == 1:
+        found = [check(clients[0])]
     else:
         from concurrent.futures import ThreadPoolExecutor  # slow to import, and probes run every few seconds
 
-        with ThreadPoolExecutor(len(endpoints)) as pool:
-            found = list(pool.map(check, endpoints))
+        with ThreadPoolExecutor(len(clients)) as pool:
+            found = list(pool.map(check, clients))
     print_response(found, options)
     sick = [each for each in found if each.error]
     if options.how == "simple":
@@ -96,12 +95,12 @@ def _health(given: Invocation) -> None:
         raise CommandError("unhealthy cluster")
 
 
-def health_of(settings: Settings, *, login_optional: bool = False) -> EndpointHealth:
-    """Return whether the endpoint in *settings* answers a linearizable read and has no active alarm."""
+def health_of(client: CommandClient, *, login_optional: bool = False) -> EndpointHealth:
+    """Return whether the endpoint of *client* answers a linearizable read and has no active alarm."""
     began_s = time.monotonic()
     error = ""
     try:
-        with CommandClient(settings) as client:
+        with client:
             try:
                 client.call(METHODS["Range"], RangeRequest(key=b"health"))
             except CallError as failed:
@@ -113,16 +112,16 @@ def health_of(settings: Settings, *, login_optional: bool = False) -> EndpointHe
     except CommandError as failed:
         # A member confirms its quorum before it checks the user of a read.
         error = "" if login_optional and str(failed) == _NO_USER else str(failed)
-    return EndpointHealth(settings.endpoints[0], format_duration(time.monotonic() - began_s), error)
+    return EndpointHealth(client.endpoints[0], format_duration(time.monotonic() - began_s), error)
 
 
 def _defragment(given: Invocation) -> None:
     failed = False
-    for settings in each_endpoint(given):
-        member, began_s = f"etcd member[{settings.endpoints[0]}]", time.monotonic()
+    for client in each_endpoint(given):
+        member, began_s = f"etcd member[{client.endpoints[0]}]", time.monotonic()
         try:
-            with CommandClient(settings) as client:
-                client.administer(partial(Admin.defragment, timeout=settings.command_timeout_s))
+            with client:
+                client.administer(partial(Admin.defragment, timeout=client.settings.timeout_s))
         except CallError as error:
             took = format_duration(time.monotonic() - began_s)
             sys.stderr.write(f"Failed to defragment {member}. took {took}. ({error})\n")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from typing import Final
 
 EXIT_FAILED: Final = 1
@@ -27,3 +28,9 @@ class CallError(CommandError):
         """Set *may_pass* if no endpoint could be reached, but a later attempt may succeed."""
         super().__init__(text, exit_code)
         self.may_pass = may_pass
+
+
+def report(text: str) -> None:
+    """Write a line to standard error, while the command goes on."""
+    sys.stderr.write(f"{text}\n")
+    sys.stderr.flush()

@@ -6,11 +6,11 @@ from contextlib import suppress
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client import connection
 from actcd.cli.client.calls import calling
+from actcd.cli.client.connection import connect
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_BAD_CONNECTION, CallError, CommandError
 from actcd.cli.client.kv import hexadecimal
-from actcd.cli.client.options import GLOBAL, client_of, print_options
+from actcd.cli.client.options import GLOBAL, client_of, lasting_client_of, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.tools.commands import Command, Word, switch
 from actcd.cli.tools.output import put_line
@@ -94,25 +94,23 @@ def _keep_alive(given: Invocation) -> None:
 
 def _print_renewals(given: Invocation, lease_id: int, options: PrintOptions) -> None:
     """Renew the lease until a member reports its end.  Raises CallError if it is overdue and cannot be renewed."""
-    from actcd.cli.client.lasting import LastingClient, lasting_settings  # the other commands start without it
-
     renewals: SimpleQueue[LeaseKeepAliveResponse | None] = SimpleQueue()
 
     def add(renewed: LeaseKeepAliveResponse) -> None:
         if renewals.qsize() < _UNPRINTED_MAX:
             renewals.put(renewed)
 
-    with LastingClient(lasting_settings(given)) as client, suppress(LeaseNotFound):
+    with lasting_client_of(given) as client, suppress(LeaseNotFound):
         connections = client.connections
-        client.settings.check_request(LeaseKeepAliveRequest(ID=lease_id))
-        connection.connect(connections.calls, client.settings.dial_timeout_s)
+        client.check_request(LeaseKeepAliveRequest(ID=lease_id))
+        connect(connections.calls, client.settings.connect_timeout_s)
         connections.renewer.on_renewed = add
         while True:
             lease = connections.lease(0, lambda: renewals.put(None), lease_id)
             try:
                 lease.start()
                 while (renewed := wait_interruptibly(renewals.get, Empty)) is not None:
-                    print_response(client.settings.checked_response(renewed), options)
+                    print_response(client.checked_response(renewed), options)
             finally:
                 lease.abandon()  # otherwise the end of the client would revoke it
             connections = connections.within(_OVERDUE_S_MAX)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.cli.client.calls import calling
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CallError, CommandError
 from actcd.cli.client.kv import CONSISTENCY, hexadecimal
-from actcd.cli.client.options import GLOBAL, client_of, print_options, settings_of
+from actcd.cli.client.options import GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.client.quoting import quote
 from actcd.cli.tools.commands import Command, Word, switch, text_option
@@ -74,14 +74,14 @@ def _added(answer: rpc_pb2.MemberAddResponse, name: str, urls: str) -> Iterator[
 
 
 def _move_leader(given: Invocation) -> None:
-    options, settings, target = print_options(given), settings_of(given), _member_id(given)
+    options, client, target = print_options(given), client_of(given), _member_id(given)
     try:
-        with client_of(given) as client:
+        with client:
             former = client.administer(lambda admin: admin.move_leader(target))
     except CallError as error:
         if not str(error).startswith(NO_LEADER_ENDPOINT):
             raise
-        raise CommandError(f"{NO_LEADER_ENDPOINT} at [{' '.join(settings.endpoints)}]", EXIT_BAD_ARGUMENTS) from error
+        raise CommandError(f"{NO_LEADER_ENDPOINT} at [{' '.join(client.endpoints)}]", EXIT_BAD_ARGUMENTS) from error
     said = f"Leadership transferred from {former:x} to {target:x}"
     print_response(rpc_pb2.MoveLeaderResponse(), options._replace(said=(said,)))
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from google.protobuf.message import Message
 
-    from actcd.cli.client.lasting import LastingClient
+    from actcd.cli.client.connection import CommandClient
     from actcd.client.methods import Method
     from actcd.proto.kv_pb2 import KeyValue
 
@@ -40,7 +40,7 @@ class MirrorCopy:
     Its methods raise CommandError and EtcdError.
     """
 
-    def __init__(self, client: LastingClient, prefix: bytes, there: bytes, operations_max: int) -> None:
+    def __init__(self, client: CommandClient, prefix: bytes, there: bytes, operations_max: int) -> None:
         self.changes_count = 0
         self._client = client
         self._prefix = prefix
@@ -51,7 +51,7 @@ class MirrorCopy:
 
     def connect(self) -> None:
         """Connect, unless that has ever happened."""
-        self._client.connect(self._client.connections.calls)
+        self._client.connect_once(self._client.connections.calls)
 
     def key_of(self, source_key: bytes) -> bytes:
         """Return the key of the copy of *source_key*."""
@@ -63,7 +63,7 @@ class MirrorCopy:
         kvs = read_prefix(self._client, self._there, keys_only=True)
         return {self._prefix + kv.key.removeprefix(self._there) for kv in kvs}
 
-    def check_apart_from(self, source: LastingClient) -> None:
+    def check_apart_from(self, source: CommandClient) -> None:
         """Refuse a copy that overlaps its source.
 
         Separate clusters with equal settings have equal ids, so the test is whether the source has a new lease, too.
@@ -133,17 +133,17 @@ class MirrorCopy:
 
 
 def read_prefix(
-    client: LastingClient, prefix: bytes, revision: int = 0, *, keys_only: bool = False
+    client: CommandClient, prefix: bytes, revision: int = 0, *, keys_only: bool = False
 ) -> Iterator[KeyValue]:
     """Yield the keys below *prefix* at *revision*, or else at the present one.  Raises CommandError and EtcdError."""
     key, end = interval(None, prefix)
     request = rpc.RangeRequest(key=key, range_end=end, limit=_KEYS_PER_READ, revision=revision, keys_only=keys_only)
-    client.settings.check_request(request)
+    client.check_request(request)
     retries = Retries(client.connections.calls, "the read of the existing keys")
     read = partial(client.connections.call, RANGE, request, timeout_s=math.inf)  # a page can have a gigabyte
     while True:
         try:
-            page = client.settings.checked_response(retries.persist(read))
+            page = client.checked_response(retries.persist(read))
         except RequestTooLarge:  # for gRPC, or for a proxy
             if request.limit == 1:
                 raise

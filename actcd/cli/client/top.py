@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING, Final
 
 import actcd.daemon  # noqa: F401 - before any compiled module is imported
 from actcd.cli.client import top_tables
-from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.du_sources import DENIED, UNIMPLEMENTED
 from actcd.cli.client.endpoints import WHOLE_CLUSTER, each_endpoint
 from actcd.cli.client.errors import CommandError
@@ -33,7 +32,7 @@ from actcd.proto.usage_pb2 import TopRequest, TopResponse
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.cli.client.connection import Settings
+    from actcd.cli.client.connection import CommandClient
     from actcd.cli.tools.commands import Invocation
 
     Results = dict[str, TopResponse | str]
@@ -54,12 +53,12 @@ def _top(given: Invocation) -> None:
     if not 1 <= rows_max <= ROWS_MAX:
         raise BadArguments(f"--rows must be from 1 to {ROWS_MAX}")
     is_live = sys.stdout.isatty() and not as_json
-    members = {settings.endpoints[0]: settings for settings in each_endpoint(given)}
+    members = {client.endpoints[0]: client for client in each_endpoint(given)}
     if not members:
         raise BadArguments("at least one Endpoint is required in client config")
     arrived: SimpleQueue[tuple[str, TopResponse | str]] = SimpleQueue()
-    for settings in members.values():
-        Thread(target=_measure, args=(settings, interval_s, arrived, is_live), daemon=True).start()
+    for client in members.values():
+        Thread(target=_measure, args=(client, interval_s, arrived, is_live), daemon=True).start()
     with suppress(KeyboardInterrupt):
         results: Results = {}
         while len(results) < len(members):
@@ -76,13 +75,13 @@ def _top(given: Invocation) -> None:
 
 
 def _measure(
-    settings: Settings, interval_s: float, arrived: SimpleQueue[tuple[str, TopResponse | str]], repeats: bool
+    client: CommandClient, interval_s: float, arrived: SimpleQueue[tuple[str, TopResponse | str]], repeats: bool
 ) -> None:
-    (endpoint,) = settings.endpoints
-    settings = settings._replace(command_timeout_s=settings.command_timeout_s + interval_s)
+    (endpoint,) = client.endpoints
+    client.settings = client.settings._replace(timeout_s=client.settings.timeout_s + interval_s)
     while True:
         try:
-            with CommandClient(settings) as client:
+            with client:
                 while True:
                     arrived.put((endpoint, client.call(TOP, TopRequest(duration_s=interval_s))))
                     if not repeats:

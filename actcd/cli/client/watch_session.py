@@ -7,8 +7,7 @@ import sys
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client.errors import EXIT_INVALID_INPUT, CommandError
-from actcd.cli.client.lasting import report
+from actcd.cli.client.errors import EXIT_INVALID_INPUT, CommandError, report
 from actcd.cli.client.quoting import QuotingError, split
 from actcd.cli.tools.commands import BadArguments, HelpWanted, read
 from actcd.cli.tools.output import put_line

@@ -8,7 +8,6 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, BinaryIO
 
-from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.client.blocking.admin import Admin
 from actcd.client.snapshot_file import SnapshotFile, SnapshotReceiver
@@ -17,7 +16,7 @@ from actcd.override import override
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from actcd.cli.client.connection import Settings
+    from actcd.cli.client.connection import CommandClient
     from actcd.cli.tools.output import Progress
 
 
@@ -34,19 +33,21 @@ class _Streamed(SnapshotReceiver):
         super().write(blob)
 
 
-def save(path: Path, stream: BinaryIO | None, settings: Settings, timeout_s: float | None, progress: Progress) -> str:
-    """Download the snapshot of the only endpoint in *settings*, within *timeout_s*, to *stream* or else to *path*.
+def save(
+    path: Path, stream: BinaryIO | None, client: CommandClient, timeout_s: float | None, progress: Progress
+) -> str:
+    """Download the snapshot of the only endpoint of *client*, within *timeout_s*, to *stream* or else to *path*.
 
     Return the storage version that the member reports, which is empty before etcd 3.6.  Raises CommandError, and then
     leaves no file.
     """
-    (endpoint,) = settings.endpoints
+    (endpoint,) = client.endpoints
 
     file = None
     try:
         file = _Streamed(stream) if stream else SnapshotFile(path)  # a wrong path is reported before the connection
         download = partial(Admin.snapshot, path=file, on_progress=partial(progress, "bytes"), timeout=timeout_s)
-        with CommandClient(settings) as client:
+        with client:
             return client.administer(download).version
     except CallError as error:
         raise CommandError(f"{endpoint} sent no snapshot: {error}") from error

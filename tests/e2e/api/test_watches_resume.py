@@ -10,10 +10,10 @@ from contextlib import closing
 import grpc
 import pytest
 
-from actcd.cli.client.connection import Settings
-from actcd.cli.client.lasting import LastingClient
+from actcd.cli.client.connection import CommandClient
 from actcd.client.blocking.response_watch import ResponseWatch
 from actcd.client.cursor import Watched
+from actcd.client.settings import Settings
 from actcd.daemon.discovery.cancellation import StopToken
 from actcd.daemon.discovery.v3 import Secure, Service, V3Registry
 from actcd.proto.kv_pb2 import Event, KeyValue
@@ -57,7 +57,7 @@ def test_watchers_of_commands_resume(endpoint: str) -> None:
     """This watcher is used by `actcd watch`, `make-mirror` and `elect --listen`."""
     received: list[int] = []
     with (
-        LastingClient(Settings((endpoint,))) as client,
+        CommandClient([endpoint], Settings()) as client,
         ResponseWatch(client.connections, Watched(b"k", b"l"), 2) as responses,
     ):
         while NEWEST not in received:

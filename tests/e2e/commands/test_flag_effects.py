@@ -19,8 +19,7 @@ from actcd.archive.timelines.claims import read_claim
 from actcd.archive.timelines.identity import read_identity
 from actcd.archive.timelines.retention import DAY_MS
 from actcd.cli.client import program
-from actcd.cli.client.connection import client_settings
-from actcd.cli.client.options import GLOBAL, settings_of
+from actcd.cli.client.options import GLOBAL, client_of
 from actcd.cli.names import is_for_client
 from actcd.cli.signals import interruptible
 from actcd.cli.tools import programs
@@ -257,7 +256,7 @@ def test_the_writer_of_an_archive_follows_its_flags(member, tmp_path, monkeypatc
 
 def test_timeouts_reach_the_client():
     line = "k --dial-timeout=11s --command-timeout=12s --keepalive-time=13s --keepalive-timeout=14s"
-    settings = client_settings(settings_of(read(program.load("get"), line.split())[1]))
+    settings = client_of(read(program.load("get"), line.split())[1]).complete_settings()
     assert (settings.connect_timeout_s, settings.timeout_s) == (11, 12)
     assert (settings.limits.ping_after_s, settings.limits.ping_timeout_s) == (13, 14)
 

@@ -14,9 +14,10 @@ import pytest
 
 from actcd import Client
 from actcd.cli.client import du_sources
-from actcd.cli.client.connection import CommandClient, Settings
+from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.program import run
 from actcd.client import errors
+from actcd.client.settings import Settings
 from actcd.proto import rpc_pb2 as pb
 from actcd.storage.bbolt.reader import BoltFile
 from tests.e2e.harness import CONFIG_FILE_NAME, LONG_TIMEOUTS, real_etcd, wait_for
@@ -94,7 +95,7 @@ def test_the_stream_that_etcd_3_7_sends_to_other_users_than_root_has_every_live_
     with Client(server.endpoint, timeout=60) as client:
         for key in ("a/1", "a/2", "a/3", "b"):
             client.put(key, bytes(600))
-    with CommandClient(Settings((server.endpoint,), dial_timeout_s=60, command_timeout_s=60)) as client:
+    with CommandClient([server.endpoint], Settings(connect_timeout_s=60, timeout_s=60)) as client:
         lists = list(du_sources._streamed_versions(client, b"a/", lambda *progress: shown.append(progress[1:])))
     assert lists == [[(b"a/1", 614), (b"a/2", 614)], [(b"a/3", 614)]]
     assert shown == [(2, 3), (3, 3)]

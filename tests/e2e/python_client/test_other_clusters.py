@@ -5,9 +5,10 @@ from functools import partial
 
 import pytest
 
-from actcd.cli.client.connection import CommandClient, Settings
+from actcd.cli.client.connection import CommandClient
 from actcd.client import Client, EtcdError, Unavailable
 from actcd.client.methods import METHODS
+from actcd.client.settings import Settings
 from actcd.proto.rpc_pb2 import RangeRequest
 from tests.e2e import releases
 from tests.e2e.grpc_proxies import GrpcProxy, actcd_proxy, proxy_of
@@ -166,7 +167,9 @@ def test_the_grpc_proxy_keeps_the_cluster_of_its_first_endpoint_and_follows_its_
 def test_only_etcdctl_fails_over_to_another_cluster(clusters, relays, monkeypatch, name, follows):
     monkeypatch.setattr("sys.argv", [name])
     endpoints = (relays[0].endpoint, clusters[1].endpoint, clusters[0].endpoint)
-    with CommandClient(Settings(endpoints, user=ROOT_USER, dial_timeout_s=WAIT_S, command_timeout_s=WAIT_S)) as client:
+    user, password = ROOT_USER.split(":")
+    settings = Settings(user=user, password=password, connect_timeout_s=WAIT_S, timeout_s=WAIT_S)
+    with CommandClient(endpoints, settings) as client:
         client.call(METHODS["Range"], RangeRequest(key=b"name"))
         relays[0].close()
         assert client.call(METHODS["Range"], RangeRequest(key=b"name")).kvs[0].value == (

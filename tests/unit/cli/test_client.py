@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from actcd.cli.client import program
 from actcd.cli.client.errors import CommandError
-from actcd.cli.client.options import CONNECTION, ENDPOINTS, GLOBAL, USER, WRITE_OUT, from_variables, settings_of
+from actcd.cli.client.options import CONNECTION, ENDPOINTS, GLOBAL, USER, WRITE_OUT, client_of, from_variables
 from actcd.cli.client.program import commands, split_command
 from actcd.cli.client.quoting import QuotingError, quote, split, unquote
 from actcd.cli.client.txn import parse_compare, parse_request
@@ -97,15 +97,15 @@ def test_help(name: str, capsys: pytest.CaptureFixture[str]) -> None:
 def test_flags_for_all_commands_stand_anywhere(arguments: list[str]) -> None:
     """Half of all examples for etcdctl have global flags before the command."""
     read_ = given_by(arguments, ETCDCTL_ENDPOINTS="c:3", ETCDCTL_USER="ann:secret", ETCDCTL_API="3", ETCDCTL_CERT="")
-    settings = settings_of(read_)
+    client = client_of(read_)
     assert read_.words == ("60",)
-    assert (settings.endpoints, settings.insecure_skip_tls_verify) == (("a:1", "b:2"), True)
-    assert (settings.user, settings.cert) == ("ann:secret", "")
+    assert (client.endpoints, client.settings.verify) == (["a:1", "b:2"], False)
+    assert (client.settings.user, client.settings.password, client.settings.cert) == ("ann", "secret", None)
 
 
 def test_repeated_endpoints_add_up_and_replace_the_variable() -> None:
     arguments = ["--endpoints=a:1", "endpoint", "--cluster", "--endpoints", "b:2", "health"]
-    assert settings_of(given_by(arguments, ETCDCTL_ENDPOINTS="c:3")).endpoints == ("a:1", "b:2")
+    assert client_of(given_by(arguments, ETCDCTL_ENDPOINTS="c:3")).endpoints == ["a:1", "b:2"]
 
 
 def test_short_flags_are_split_but_values_are_not() -> None:
