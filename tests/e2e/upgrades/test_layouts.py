@@ -6,9 +6,10 @@ from pathlib import Path
 import google_crc32c
 import pytest
 
-from actcd.cli.client.connection import CommandClient, Settings
+from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.du_sources import count_running
 from actcd.cli.tools.output import Progress
+from actcd.client.settings import Settings
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
@@ -53,7 +54,7 @@ def test_a_snapshot_has_the_old_and_the_new_records(tmp_path: Path, kept: Path, 
         (tmp_path / "db").write_bytes(b"".join(each.blob for each in client.maintenance.Snapshot(SnapshotRequest())))
         expected = client.maintenance.HashKV(HashKVRequest()).hash
         data_bytes = client.maintenance.Status(StatusRequest()).dbSize
-        with CommandClient(Settings((server.endpoint,), command_timeout_s=60)) as asking:
+        with CommandClient([server.endpoint], Settings(timeout_s=60)) as asking:
             usage = count_running(asking, DiskUsageRequest(), Progress()).usage
     import_into(tmp_path / "db", copy := MemoryBackend())
     assert data_bytes == recount(copy)
