@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
+from functools import partial
 from typing import TYPE_CHECKING
 
 from actcd.archive.reading.undelete import batches, plan, transaction
@@ -30,6 +31,7 @@ from actcd.cli.tools.output import put_line
 from actcd.client.errors import EtcdError
 from actcd.client.items import encode, item_of, prefix_end
 from actcd.client.methods import METHODS
+from actcd.client.paging import pages_of
 from actcd.core.printable import printable
 from actcd.proto.rpc_pb2 import LeaseLeasesRequest, RangeRequest
 
@@ -92,14 +94,9 @@ def _check_owner(archive: Archive, cluster_id: int) -> None:
 
 def _present(client: CommandClient, prefix: bytes) -> Iterator[Item]:
     """Yield the present keys with *prefix*, all as of one revision."""
-    key, revision = prefix or b"\0", 0
-    while True:
-        request = RangeRequest(key=key, range_end=prefix_end(prefix), limit=_KEYS_PER_READ, revision=revision)
-        answer = client.call(METHODS["Range"], request)
-        yield from map(item_of, answer.kvs)
-        if not answer.more:
-            return
-        key, revision = answer.kvs[-1].key + b"\0", revision or answer.header.revision
+    request = RangeRequest(key=prefix or b"\0", range_end=prefix_end(prefix), limit=_KEYS_PER_READ)
+    for page in pages_of(request, partial(client.call, METHODS["Range"])):
+        yield from map(item_of, page.kvs)
 
 
 def _show(found: Plan) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -10,6 +11,7 @@ import actcd.daemon  # noqa: F401 - before any compiled module is imported
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.tools.output import Progress
 from actcd.client.methods import METHODS, methods_in
+from actcd.client.paging import pages_of
 from actcd.core.mvcc.key_encoding import prefix_range
 from actcd.core.usage.disk_usage import DiskUsage, Usage, UsageCounter
 from actcd.proto import usage_pb2
@@ -114,17 +116,18 @@ def _streamed_versions(client: CommandClient, prefix: bytes, progress: Progress)
 
 
 def _paged_versions(client: CommandClient, prefix: bytes, progress: Progress) -> Iterator[list[Version]]:
+    """Return the live versions, each page as of its own moment, so that a compaction does not end the count."""
     key, range_end = prefix_range(prefix)
-    limit, count = 16, 0
-    while True:
-        page = client.call(METHODS["Range"], RangeRequest(key=key, range_end=range_end, limit=limit, serializable=True))
+    request = RangeRequest(key=key, range_end=range_end, limit=16, serializable=True)
+    count = 0
+    for page in pages_of(request, partial(client.call, METHODS["Range"]), keeps_revision=False):
         versions = [(kv.key, kv.ByteSize()) for kv in page.kvs]
         progress("keys", count + len(versions), count + page.count)
         yield versions
-        if not page.more:
-            return
-        key, count = versions[-1][0] + b"\x00", count + len(versions)
-        limit = min(PAGE_BYTES * limit // sum(size for _, size in versions) + 1, 4 * limit, PAGE_KEYS_MAX)
+        count += len(versions)
+        if page.more:
+            fitting = PAGE_BYTES * request.limit // sum(size for _, size in versions) + 1
+            request.limit = min(fitting, 4 * request.limit, PAGE_KEYS_MAX)
 
 
 def _shown(lists: Iterable[list[Version]], total: int, progress: Progress) -> Iterator[list[Version]]:

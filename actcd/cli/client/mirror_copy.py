@@ -15,6 +15,7 @@ from actcd.client.blocking.retries import Retries
 from actcd.client.errors import RequestTooLarge
 from actcd.client.items import interval
 from actcd.client.methods import PUT, RANGE, REPEATABLE_TXN, TIME_TO_LIVE
+from actcd.client.paging import pages_of
 from actcd.proto import rpc_pb2 as rpc
 from actcd.proto.kv_pb2 import Event
 
@@ -139,18 +140,20 @@ def read_prefix(
     key, end = interval(None, prefix)
     request = rpc.RangeRequest(key=key, range_end=end, limit=_KEYS_PER_READ, revision=revision, keys_only=keys_only)
     client.check_request(request)
+    for page in pages_of(request, partial(_read_page, client)):
+        yield from page.kvs
+
+
+def _read_page(client: CommandClient, request: rpc.RangeRequest) -> rpc.RangeResponse:
+    """Return one page, and lower the limit of *request* while it is too large for gRPC, or for a proxy."""
     retries = Retries(client.connections.calls, "the read of the existing keys")
     read = partial(client.connections.call, RANGE, request, timeout_s=math.inf)  # a page can have a gigabyte
     while True:
         try:
-            page = client.checked_response(retries.persist(read))
-        except RequestTooLarge:  # for gRPC, or for a proxy
+            page: rpc.RangeResponse = retries.persist(read)
+        except RequestTooLarge:
             if request.limit == 1:
                 raise
             request.limit //= 2
-            continue
-        yield from page.kvs
-        if not page.more:
-            return
-        request.revision = request.revision or page.header.revision
-        request.key = page.kvs[-1].key + b"\0"
+        else:
+            return client.checked_response(page)
