@@ -68,9 +68,8 @@ def proxies_in(environment: Mapping[str, str]) -> Proxies:
     return Proxies(http, https, tuple(filter(None, map(str.strip, value("NO_PROXY").lower().split(",")))))
 
 
-def connect_through(proxies: Proxies, host: str, port: int, timeout_s: float) -> socket.socket:
-    """Return a connection to *host*, which is a tunnel if HTTPS_PROXY applies to it.  Raises OSError."""
-    proxy = proxies.for_host(host, port, secure=True)
+def connect_through(proxy: Proxy | None, host: str, port: int, timeout_s: float) -> socket.socket:
+    """Return a connection to *host*, which is a tunnel if there is a *proxy*.  Raises OSError."""
     if proxy is None:
         return connect(host, port, timeout_s)
     try:

@@ -14,11 +14,11 @@ import sys
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NoReturn
-from urllib.request import HTTPSHandler, ProxyHandler, build_opener
 
 from actcd.cli.client.errors import CallError
 from actcd.daemon.embed import READY_TIMEOUT_S, STOP_TIMEOUT_S, StartError
 from actcd.daemon.temporary_folder import TemporaryFolder
+from actcd.net.http_request import send_request
 from actcd.net.tls.context import trusting_context
 from actcd.override import override
 from actcd.testing.extensions import STATE
@@ -135,9 +135,9 @@ class ProcessNode(Node):
         self._log.path.touch()
 
     def _extension_states(self) -> list[str]:
-        trust = HTTPSHandler(context=trusting_context(self.cacert))
-        with build_opener(ProxyHandler({}), trust).open(f"{self.url}/metrics", timeout=READY_TIMEOUT_S) as page:
-            return re.findall(rf'^{STATE}{{.*state="(.*?)"', page.read().decode(), re.MULTILINE)
+        context = None if self.cacert is None else trusting_context(self.cacert)
+        page = send_request("127.0.0.1", self.port, "/metrics", timeout_s=READY_TIMEOUT_S, context=context).page()
+        return re.findall(rf'^{STATE}{{.*state="(.*?)"', page.decode(), re.MULTILINE)
 
     def _inside(self, what: str) -> NoReturn:
         raise UnsupportedError(f"only nodes in the test process support {what}: see --etcd-process and --etcd-binary")

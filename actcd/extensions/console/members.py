@@ -102,13 +102,13 @@ class Members:
 
     def _read(self, urls: Sequence[str], parse: Callable[[bytes], T], path: str, body: bytes | None) -> T | None:
         """Return the parsed response of the first URL that works, or None."""
-        from actcd.extensions.console.fetch import Fetcher  # loads an HTTP client, which a single member does not need
+        from actcd.extensions.console.fetch import fetch  # loads an HTTP client, which a single member does not need
 
         for url in urls:
             if (now_s := self._node.clock.monotonic_s()) < self._paused_until_s.get(url, now_s):
                 continue
             try:
-                return parse(Fetcher(url, *self._files).read(path, body))
+                return parse(fetch(url, *self._files, path=path, body=body))
             except (OSError, ValueError) as failure:
                 if isinstance(failure, SSLError) or isinstance(failure.__context__, SSLError):
                     self._paused_until_s[url] = now_s + TLS_PAUSE_S

@@ -6,15 +6,16 @@ The paths and texts are those of etcd's proxy.
 from __future__ import annotations
 
 import sys
-from contextlib import closing, suppress
+from contextlib import suppress
 from functools import partial
-from http.client import HTTPConnection, HTTPException
 from typing import TYPE_CHECKING, Final, Protocol
 
 from actcd.core.errors import PermissionDenied, UserEmpty
-from actcd.net.http_proxy import DIRECT, Proxies, connect_through
+from actcd.net.http_proxy import DIRECT, Proxies
+from actcd.net.http_request import send_request
 from actcd.net.rpc import Status
 from actcd.proto.rpc_pb2 import RangeRequest, WatchCreateRequest, WatchRequest
+from actcd.proxy.grpcproxy.upstream.connections import endpoint_of
 from actcd.services.http.debug import INDEX, PREFIX, seconds_in
 from actcd.services.http.exposition import CONTENT_TYPE, exposition
 from actcd.services.http.health import TEXT
@@ -157,14 +158,16 @@ class ProxyPages:
 
 def fetch_page(endpoints: Sequence[str], path: str, tls: ClientTls | None, proxies: Proxies = DIRECT) -> bytes | None:
     """Return *path* from the first of *endpoints* that serves it, on the same route as calls.  Blocks for seconds."""
-    for endpoint in endpoints:
-        if not endpoint.startswith("unix:"):
-            with suppress(OSError, ValueError, HTTPException), closing(HTTPConnection(endpoint)) as connection:
-                connection.sock = connect_through(proxies, connection.host, connection.port, METRICS_TIMEOUT_S)
-                if tls is not None:
-                    connection.sock = tls.context().wrap_socket(connection.sock, server_hostname=connection.host)
-                connection.request("GET", path)
-                with connection.getresponse() as answer:
-                    if answer.status == 200:
-                        return answer.read()
+    for text in endpoints:
+        with suppress(OSError, ValueError):
+            endpoint = endpoint_of(text, tls=tls is not None)
+            if endpoint.port is not None:
+                return send_request(
+                    endpoint.host,
+                    endpoint.port,
+                    path,
+                    timeout_s=METRICS_TIMEOUT_S,
+                    context=None if tls is None else tls.context(),
+                    tunnel=proxies.for_host(endpoint.host, endpoint.port, secure=True),
+                ).page()
     return None

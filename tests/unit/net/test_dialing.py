@@ -155,7 +155,10 @@ def test_tls_passes_through_a_tunnel_without_the_credentials(tmp_path, asker):
 
 
 def test_a_tunnel_keeps_the_first_bytes_of_the_server():
-    with proxy_that_sends(ESTABLISHED + b"!") as (proxies, _), connect_through(proxies, "far.test", 1, 30.0) as tunnel:
+    with (
+        proxy_that_sends(ESTABLISHED + b"!") as (proxies, _),
+        connect_through(proxies.https, "far.test", 1, 30.0) as tunnel,
+    ):
         assert tunnel.recv(1) == b"!"
 
 
@@ -164,7 +167,7 @@ def test_a_tunnel_keeps_the_first_bytes_of_the_server():
 )
 def test_errors_name_the_proxy(response, text):
     with proxy_that_sends(response) as (proxies, _), pytest.raises(OSError, match=rf"proxy 127.0.0.1:\d+ {text}"):
-        connect_through(proxies, "far.test", 1, 30.0)
+        connect_through(proxies.https, "far.test", 1, 30.0)
 
 
 def test_an_unreachable_proxy_is_named(ports):

@@ -1,0 +1,61 @@
+"""Single HTTP requests to a server that sends given bytes."""
+
+import socket
+import threading
+import time
+from contextlib import contextmanager
+
+import pytest
+
+from actcd.net.http_request import send_request
+
+WAIT_S = 30.0
+SHORT_S = 0.3
+HELLO = b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"
+
+
+@contextmanager
+def server_that_sends(response, after_s=0.0):
+    """Yield its port.  It responds *after_s*."""
+
+    def serve():
+        with listener.accept()[0] as connection, connection.makefile("rb") as lines:
+            while lines.readline().strip():
+                pass
+            time.sleep(after_s)
+            connection.sendall(response)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(WAIT_S)
+        thread = threading.Thread(target=serve)
+        thread.start()
+        try:
+            yield listener.getsockname()[1]
+        finally:
+            thread.join()
+
+
+@pytest.mark.parametrize(("bytes_max", "body"), [(None, b"hello"), (5, b"hello"), (4, b"hell")])
+def test_a_body_is_cut_at_the_limit(bytes_max, body):
+    with server_that_sends(HELLO) as port:
+        assert send_request("127.0.0.1", port, "/", timeout_s=WAIT_S, read_bytes_max=bytes_max).page() == body
+
+
+@pytest.mark.parametrize("response", [b"", b"nonsense\r\n", HELLO[:-1], b"HTTP/1.1 302 Found\r\nLocation: /\r\n\r\n"])
+def test_anything_but_a_whole_page_is_an_os_error(response):
+    with server_that_sends(response) as port, pytest.raises(OSError, match=r"\w"):
+        send_request("127.0.0.1", port, "/", timeout_s=WAIT_S).page()
+
+
+def test_a_silent_server_causes_a_timeout():
+    with socket.create_server(("127.0.0.1", 0)) as listener, pytest.raises(TimeoutError):
+        send_request(*listener.getsockname(), "/", timeout_s=SHORT_S)
+
+
+def test_a_long_poll_outlasts_the_timeout(monkeypatch):
+    def connect(_proxy, host, port, _timeout_s):  # a busy machine may need longer for this
+        return socket.create_connection((host, port), WAIT_S)
+
+    monkeypatch.setattr("actcd.net.http_request.connect_through", connect)
+    with server_that_sends(HELLO, SHORT_S) as port:
+        assert send_request("127.0.0.1", port, "/", timeout_s=SHORT_S / 10, is_long_poll=True).page() == b"hello"
