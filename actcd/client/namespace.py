@@ -10,8 +10,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.client.errors import InvalidRequest
-from actcd.client.items import prefix_end
 from actcd.client.methods import PATHS
+from actcd.core.prefixes import prefix_end
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.client.items import Item, encode, item_of, prefix_end
+from actcd.client.items import Item, encode, item_of
+from actcd.core.prefixes import prefix_end
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:

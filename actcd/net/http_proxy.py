@@ -11,7 +11,7 @@ from base64 import b64encode
 from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import unquote_to_bytes, urlsplit
 
-from actcd.net.dialing import connect, connect_async
+from actcd.net.dialing import connect, connect_async, host_port
 
 if TYPE_CHECKING:
     import socket
@@ -31,7 +31,7 @@ class Proxy(NamedTuple):
 
     def __repr__(self) -> str:
         """Omit the credentials."""
-        return f"the proxy {_authority(self.host, self.port)}"
+        return f"the proxy {host_port(self.host, self.port)}"
 
 
 class Proxies(NamedTuple):
@@ -114,7 +114,7 @@ async def tunnel_async(
 
 
 def _request(proxy: Proxy, host: str, port: int) -> bytes:
-    target = _authority(host.encode("idna").decode(), port)
+    target = host_port(host.encode("idna").decode(), port)
     lines = [f"CONNECT {target} HTTP/1.1", f"Host: {target}", *(": ".join(each) for each in proxy.headers), "", ""]
     return "\r\n".join(lines).encode()
 
@@ -186,7 +186,3 @@ def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
     except ValueError:
         return None
     return getattr(address, "ipv4_mapped", None) or address
-
-
-def _authority(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

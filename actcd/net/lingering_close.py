@@ -8,6 +8,7 @@ import termios
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from actcd.net.dialing import host_port
 from actcd.net.tls.certificates import common_name_in
 
 if TYPE_CHECKING:
@@ -32,8 +33,7 @@ def peer_name(transport: asyncio.BaseTransport) -> str:
     """Return the client's address, ``host:port`` or the path of a unix socket."""
     name = transport.get_extra_info("peername")
     if isinstance(name, tuple):
-        host, port = unmapped(name[0]), name[1]
-        return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+        return host_port(unmapped(name[0]), name[1])
     return str(name or "")
 
 

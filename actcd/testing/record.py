@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Literal, Self
 from actcd.cli.client.errors import CallError
 from actcd.core.mvcc.key_encoding import FROM_KEY
 from actcd.core.mvcc.watch.event import EventType
-from actcd.proxy.grpcproxy.namespace import prefix_end
+from actcd.core.prefixes import prefix_end
 from actcd.testing.client_address import ClientAddresses, RecordedClient
 from actcd.testing.history.account import Account
 from actcd.testing.history.calls import THE_TEST

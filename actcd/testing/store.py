@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from actcd.cli.client.errors import CallError
 from actcd.client.methods import METHODS
 from actcd.core.errors import Compacted
+from actcd.core.prefixes import prefix_end
 from actcd.proto import rpc_pb2
-from actcd.proxy.grpcproxy.namespace import prefix_end
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

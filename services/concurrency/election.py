@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from actcd.core.prefixes import prefix_end
 from actcd.proto.election_pb2 import (
     CampaignResponse,
     LeaderKey,
@@ -34,7 +35,6 @@ from actcd.services.concurrency.steps import (
     first_create,
     next_response,
     prefix_of,
-    prefix_range_end,
     read,
     session,
     session_key,
@@ -121,7 +121,7 @@ def observe(request: LeaderRequest) -> Generator[Step, Message | None, None]:
 
 def first_put(prefix: bytes, revision: int) -> Generator[Step, Message | None, LeaderResponse]:
     """Wait for a key below *prefix*, where none existed at *revision*."""
-    yield Watch(WatchCreateRequest(key=prefix, range_end=prefix_range_end(prefix), start_revision=revision))
+    yield Watch(WatchCreateRequest(key=prefix, range_end=prefix_end(prefix), start_revision=revision))
     while True:
         response = yield from next_response()
         for event in response.events:

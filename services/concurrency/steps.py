@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from google.protobuf.message import Message
 
 from actcd.core.errors import Compacted, FutureRevision
+from actcd.core.prefixes import prefix_end
 from actcd.net.rpc import Code, Status
 from actcd.proto.kv_pb2 import Event
 from actcd.proto.rpc_pb2 import (
@@ -152,11 +153,6 @@ def session_key(name: bytes, lease: int) -> bytes:
     return prefix_of(name) + b"%x" % lease
 
 
-def prefix_range_end(prefix: bytes) -> bytes:
-    """Return the end of the range of all keys that begin with *prefix*, which ends with a slash."""
-    return prefix[:-1] + b"0"
-
-
 def created_at(key: bytes, revision: int) -> Compare:
     """Return the condition that *key* was created at *revision*; 0 means that it does not exist."""
     return Compare(result=Compare.EQUAL, target=Compare.CREATE, key=key, create_revision=revision)
@@ -166,7 +162,7 @@ def first_create(prefix: bytes) -> RangeRequest:
     """Return the request for the oldest key below *prefix*."""
     return RangeRequest(
         key=prefix,
-        range_end=prefix_range_end(prefix),
+        range_end=prefix_end(prefix),
         sort_target=RangeRequest.CREATE,
         sort_order=RangeRequest.ASCEND,
         limit=1,
@@ -182,7 +178,7 @@ def wait_deletes(prefix: bytes, revision: int) -> Generator[Step, Message | None
         others = yield from read(
             RangeRequest(
                 key=prefix,
-                range_end=prefix_range_end(prefix),
+                range_end=prefix_end(prefix),
                 sort_target=RangeRequest.CREATE,
                 sort_order=RangeRequest.DESCEND,
                 limit=1,

@@ -29,9 +29,10 @@ from actcd.cli.client.options import GLOBAL, client_of
 from actcd.cli.tools.commands import Command, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.errors import EtcdError
-from actcd.client.items import encode, item_of, prefix_end
+from actcd.client.items import encode, item_of
 from actcd.client.methods import METHODS
 from actcd.client.paging import pages_of
+from actcd.core.prefixes import prefix_end
 from actcd.core.printable import printable
 from actcd.proto.rpc_pb2 import LeaseLeasesRequest, RangeRequest
 

@@ -16,10 +16,10 @@ from actcd.cli.client.printing import print_response
 from actcd.cli.names import has_etcds_name
 from actcd.cli.tools.commands import Command, Word, choice_option, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
-from actcd.client.items import prefix_end
 from actcd.client.methods import METHODS
 from actcd.config.errors import BadValue
 from actcd.config.whole_numbers import INT64_MAX, parse_number
+from actcd.core.prefixes import prefix_end
 from actcd.inputs.files import DATA_BYTES_MAX, read_rest
 from actcd.inputs.kinds import Input
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse

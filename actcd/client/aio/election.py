@@ -25,8 +25,9 @@ from actcd.client.errors import (
     LeaseNotFound,
     NoSpace,
 )
-from actcd.client.items import Item, encode, item_of, name_of, prefix_end
+from actcd.client.items import Item, encode, item_of, name_of
 from actcd.client.recipes import first_created, put_if_held
+from actcd.core.prefixes import prefix_end
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:

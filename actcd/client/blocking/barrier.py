@@ -8,9 +8,10 @@ from typing import TYPE_CHECKING, NamedTuple, Self
 
 from actcd.client.cursor import Watched
 from actcd.client.errors import Compacted, Conflict, LeaseLost
-from actcd.client.items import encode, name_of, prefix_end
+from actcd.client.items import encode, name_of
 from actcd.client.methods import DELETE, PUT
 from actcd.client.recipes import create, end_round, prefix_of
+from actcd.core.prefixes import prefix_end
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:

@@ -14,9 +14,9 @@ from actcd.client.cursor import Watched
 from actcd.client.endpoints import read_endpoint
 from actcd.client.errors import EtcdError
 from actcd.client.http2 import LIMITS, Limits
-from actcd.client.items import prefix_end
 from actcd.client.methods import PUT, RANGE
 from actcd.client.settings import Settings
+from actcd.core.prefixes import prefix_end
 from actcd.core.secret import Secret
 from actcd.daemon.discovery.registry import Listing, Registration, Unavailable
 from actcd.net.http_proxy import DIRECT, Proxies

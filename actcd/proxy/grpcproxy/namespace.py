@@ -7,14 +7,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from actcd.client.items import prefix_end
 from actcd.client.methods import PATHS
 from actcd.client.namespace import KeyNamespace, MethodRewriter
 from actcd.core.errors import EmptyKey
 from actcd.override import override
 from actcd.proto import election_pb2, lock_pb2
-
-__all__ = ["MethodRewriter", "Namespace", "prefix_end"]
 
 
 class Namespace(KeyNamespace):

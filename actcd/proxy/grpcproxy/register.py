@@ -17,6 +17,7 @@ from actcd.actors.messages.serve import Drain
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.client.lease_clock import RETRY_S_MAX
 from actcd.client.methods import PATHS
+from actcd.core.prefixes import prefix_end
 from actcd.net.rpc import Code, Status
 from actcd.override import override
 from actcd.proto.kv_pb2 import Event
@@ -44,7 +45,6 @@ from actcd.proxy.grpcproxy.messages import (
     StreamEnded,
     StreamOpened,
 )
-from actcd.proxy.grpcproxy.namespace import prefix_end
 
 if TYPE_CHECKING:
     import structlog

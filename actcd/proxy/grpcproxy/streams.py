@@ -27,6 +27,7 @@ from actcd.services.errors import status_of, undecodable
 
 if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
+    from actcd.client.namespace import MethodRewriter
     from actcd.net.rpc import Status, Stream
     from actcd.proxy.grpcproxy.messages import (
         ClientEvent,
@@ -36,7 +37,6 @@ if TYPE_CHECKING:
         StreamEvent,
         UpstreamMessage,
     )
-    from actcd.proxy.grpcproxy.namespace import MethodRewriter
 
 UNSENT_BYTES_MAX: Final = 1 << 20
 """Unsent bytes of one client stream, above which no more messages are fetched for it."""

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections import defaultdict
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.core.prefixes import prefix_end
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.rpc_pb2 import LeaseRevokeRequest
-from actcd.proxy.grpcproxy.namespace import prefix_end
 from actcd.testing.history.answers import KINDS
 from actcd.testing.history.calls import THE_TEST, compares
 from actcd.testing.history.revisions import Failure

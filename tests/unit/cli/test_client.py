@@ -229,6 +229,7 @@ def test_a_start_loads_only_the_client() -> None:
         "actcd.core",
         "actcd.core.membership",
         "actcd.core.membership.succession",
+        "actcd.core.prefixes",
         "actcd.core.printable",
         "actcd.core.sizes",
         "actcd.net",

@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 
 from actcd.core.errors import EmptyKey
+from actcd.core.prefixes import prefix_end
 from actcd.proto import election_pb2, kv_pb2, lock_pb2, rpc_pb2
-from actcd.proxy.grpcproxy.namespace import Namespace, prefix_end
+from actcd.proxy.grpcproxy.namespace import Namespace
 
 KV = "/etcdserverpb.KV/"
 
