@@ -45,14 +45,43 @@ SILENT: Final = "the name server does not answer"
 _NONEXISTENT: Final = frozenset(getattr(socket, name, socket.EAI_NONAME) for name in ("EAI_NONAME", "EAI_NODATA"))
 
 
+class _Answer(Generic[T]):
+    """One answer of the resolver.  Its identity distinguishes it from a later answer with the same value."""
+
+    def __init__(self, value: T) -> None:
+        self.value = value
+
+
+class _Permits:
+    """A semaphore that never waits.  Each step is one operation on a list, so it needs no lock."""
+
+    def __init__(self, count: int) -> None:
+        self._free = [object() for _ in range(count)]
+
+    @property
+    def are_left(self) -> bool:
+        return bool(self._free)
+
+    def take(self) -> bool:
+        """Return whether there was a permit."""
+        try:
+            self._free.pop()
+        except IndexError:
+            return False
+        return True
+
+    def give_back(self) -> None:
+        self._free.append(object())
+
+
 class Lookup(Generic[T]):
     """One wait for the result of ``ask(name, *arguments)``.  A context manager."""
 
     def __init__(self, ask: Callable[..., T], name: str, *arguments: Hashable, is_local: bool = False) -> None:
         """Begin the lookup.  One that *is_local* needs no name server, and so no thread."""
         self._name = name
-        self._outcome: tuple[T] | Exception | None = None
-        self._borrowed: tuple[T] | None = None
+        self._outcome: _Answer[T] | Exception | None = None
+        self._borrowed: _Answer[T] | None = None
         """The last answer, if result() has returned it."""
         self._ended = threading.Lock()
         self._ended.acquire()
@@ -78,7 +107,7 @@ class Lookup(Generic[T]):
     @property
     def failure(self) -> str:
         """Why there is no new answer; empty if there is one."""
-        if isinstance(self._outcome, tuple):
+        if isinstance(self._outcome, _Answer):
             return ""
         return f"lookup {self._name}: {getattr(self._outcome, 'strerror', None) or self._outcome or SILENT}"
 
@@ -124,11 +153,11 @@ class Lookup(Generic[T]):
     def result(self) -> T:
         """Return the new answer, or else the last one.  Raises the error of *ask*, or TimeoutError."""
         outcome, last = self._outcome, self._question.last
-        if isinstance(outcome, tuple):
-            return outcome[0]
+        if isinstance(outcome, _Answer):
+            return outcome.value
         if last is not None and (outcome is None or _is_transient(outcome)):
             self._borrowed, self._question.missed_s = last, time.monotonic()
-            return last[0]  # type: ignore[no-any-return]
+            return last.value  # type: ignore[no-any-return]
         if outcome is None:
             raise TimeoutError(f"lookup {self._name}: {SILENT}")
         raise type(outcome)(outcome.errno, self.failure) if isinstance(outcome, OSError) else copy(outcome)
@@ -138,7 +167,7 @@ class Lookup(Generic[T]):
         if self._borrowed is not None:
             self._question.tie(_Tie(weakref.ref(connection), self._borrowed, is_confirmed))
 
-    def end(self, outcome: tuple[T] | Exception) -> None:
+    def end(self, outcome: _Answer[T] | Exception) -> None:
         """Record the resolver's *outcome*, and end the wait."""
         self._outcome = outcome
         self._ended.release()
@@ -149,7 +178,7 @@ class _Tie(NamedTuple):
     """A connection that relies on a last answer."""
 
     connection: weakref.ref[socket.socket]
-    borrowed: tuple[Any]
+    borrowed: _Answer[Any]
     is_confirmed: Callable[[Any], bool]
 
     @property
@@ -168,7 +197,7 @@ class _Question:
 
     def __init__(self, ask: Callable[..., object], *arguments: Hashable) -> None:
         self._ask, self._arguments = ask, arguments
-        self.last: tuple[Any] | None = None
+        self.last: _Answer[Any] | None = None
         self.missed_s = -math.inf
         """When a lookup has last gone without a fresh answer, unless one has come since."""
         self._reset()
@@ -177,7 +206,7 @@ class _Question:
         self._process_id = os.getpid()
         self.waiting: set[Lookup[Any]] = set()
         self._asked_s = -math.inf
-        self._permits = [None] * THREADS_MAX
+        self._permits = _Permits(THREADS_MAX)
         """One for each further thread that may ask."""
         self._ties: dict[int, _Tie] = {}
         """By id(), because an answer may have no hash."""
@@ -218,11 +247,11 @@ class _Question:
             last = self.last
             if last is tie.borrowed and tie.is_open:
                 continue
-            if self._ties.pop(key, None) and tie.is_open and not (last and tie.is_confirmed(last[0])):
+            if self._ties.pop(key, None) and tie.is_open and not (last and tie.is_confirmed(last.value)):
                 tie.end()
 
     def ask_in_background(self) -> None:
-        if self._permits and time.monotonic() >= self._asked_s + REPEAT_S:
+        if self._permits.are_left and time.monotonic() >= self._asked_s + REPEAT_S:
             try:
                 threading.Thread(target=self.ask, name="DNS lookup", daemon=True).start()
             except RuntimeError:  # the program has too many threads, or is ending
@@ -230,20 +259,18 @@ class _Question:
                     self.ask()
 
     def ask(self) -> None:
-        try:
-            self._permits.pop()
-        except IndexError:
+        if not self._permits.take():
             return
         self._asked_s = time.monotonic()
-        outcome: tuple[object] | Exception
+        outcome: _Answer[object] | Exception
         try:
-            outcome = self.last = (self._ask(*self._arguments),)
+            outcome = self.last = _Answer(self._ask(*self._arguments))
             self.missed_s = -math.inf
         except Exception as error:  # noqa: BLE001 - result() raises it
             outcome = copy(error)  # without the traceback, which refers to this frame
             if not _is_transient(error):  # the addresses may belong to another owner by now
                 self.last = None
-        self._permits.append(None)
+        self._permits.give_back()
         self._asked_s = -math.inf
         self._settle()
         for lookup in self.waiting.copy():

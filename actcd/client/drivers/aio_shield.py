@@ -24,6 +24,13 @@ class _FinishingTask(asyncio.Task[None]):
         return False
 
 
+class _Result(Generic[T]):
+    """The result of work that has succeeded, which may itself be None."""
+
+    def __init__(self, value: T) -> None:
+        self.value = value
+
+
 class Shielded(Generic[T]):
     """Work in a task of its own.  Its result goes either to a caller of result(), or to *undo*."""
 
@@ -32,7 +39,7 @@ class Shielded(Generic[T]):
     ) -> None:
         self.undo = undo
         self.must_finish = must_finish
-        self._outcome: tuple[T] | Exception | None = None
+        self._outcome: _Result[T] | Exception | None = None
         self._is_taken = False
         self._ended, self._unawaited = asyncio.Event(), asyncio.Event()
         self.task = (_FinishingTask if must_finish else asyncio.create_task)(self._run(work), name="etcd shielded call")
@@ -53,13 +60,13 @@ class Shielded(Generic[T]):
             if not self.task.get_loop().is_closed():
                 self._unawaited.set()
         self._is_taken = True
-        if isinstance(self._outcome, tuple):
-            return self._outcome[0]
+        if isinstance(self._outcome, _Result):
+            return self._outcome.value
         raise self._outcome or Closed("the client is closed, or its tasks were cancelled")
 
     async def _run(self, work: Callable[[], Awaitable[T]]) -> None:
         try:
-            self._outcome = (await work(),)
+            self._outcome = _Result(await work())
         except Exception as error:  # noqa: BLE001 - result() raises it
             self._outcome = error
         self._ended.set()
@@ -72,7 +79,7 @@ class Shielded(Generic[T]):
         try:
             await self.undo(await self.result())
         except EtcdError as error:
-            if isinstance(self._outcome, tuple | OutcomeUnknown):  # after other errors, the work has had no effect
+            if isinstance(self._outcome, _Result | OutcomeUnknown):  # after other errors, the work has had no effect
                 logger().warning("a cancelled call may have had an effect that was not undone: %s", error)
 
     def _end(self, task: asyncio.Task[None]) -> None:
