@@ -1,8 +1,4 @@
-"""Endpoints for the single members behind a name with several addresses.
-
-Each address gets an endpoint of its own, ``HOST:PORT at ADDRESS``, beside the name's.  So the health checks can choose
-among them, and a change in DNS ends no working connection.
-"""
+"""Looks up the single members behind a name with several addresses."""
 
 from __future__ import annotations
 
@@ -11,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.client.endpoints import read_endpoint
 from actcd.net.dialing import has_several_hosts, look_up
+from actcd.proxy.grpcproxy.upstream.targets import Target
 
 if TYPE_CHECKING:
     from actcd.net.http_proxy import Proxies
@@ -19,8 +16,8 @@ LOOKUP_TIMEOUT_S: Final = 1.0
 """A later answer is kept for the next lookup."""
 
 
-async def members_behind(endpoint: str, proxies: Proxies) -> list[str]:
-    """Return an endpoint for each address of *endpoint*; none if it is one host, or its addresses are unknown."""
+async def members_behind(endpoint: str, proxies: Proxies) -> list[Target]:
+    """Return a target for each address of *endpoint*; none if it is one host, or its addresses are unknown."""
     with suppress(OSError, ValueError):  # the name's own connection logs it
         named = read_endpoint(endpoint)
         if named.port is None or endpoint.startswith("unix:") or proxies.for_host(named.host, named.port, secure=True):
@@ -28,11 +25,5 @@ async def members_behind(endpoint: str, proxies: Proxies) -> list[str]:
         with look_up(named.host, named.port) as lookup:
             await lookup.wait_async(LOOKUP_TIMEOUT_S)
             if has_several_hosts(addresses := lookup.result()):
-                return [f"{endpoint} at {address[4][0]}" for address in addresses]
+                return [Target(endpoint, address[4][0]) for address in addresses]
     return []
-
-
-def split_address(endpoint: str) -> tuple[str, str]:
-    """Return the endpoint as it is listed, and the address that members_behind() has added, if any."""
-    listed, _, address = (endpoint, "", "") if endpoint.startswith("unix:") else endpoint.partition(" at ")
-    return listed, address

@@ -3,32 +3,34 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
+
+E = TypeVar("E")
 
 LAG_S_MAX: Final = 1.0
 """Calls leave an endpoint once another one was healthy this much later.  So they stay if all fail together."""
 
 
-class RoundRobinPicker:
+class RoundRobinPicker(Generic[E]):
     """The endpoints of a cluster, and which of them are connected and healthy."""
 
-    def __init__(self, endpoints: Iterable[str]) -> None:
+    def __init__(self, endpoints: Iterable[E]) -> None:
         self.endpoints = tuple(dict.fromkeys(endpoints))
-        self._ready: set[str] = set()
-        self._healthy: set[str] = set()
-        self._healthy_s: dict[str, float] = {}
+        self._ready: set[E] = set()
+        self._healthy: set[E] = set()
+        self._healthy_s: dict[E, float] = {}
         """When each connected endpoint was last found healthy."""
         self._next = 0
 
-    def replace(self, endpoints: Iterable[str]) -> None:
+    def replace(self, endpoints: Iterable[E]) -> None:
         self.endpoints = tuple(dict.fromkeys(endpoints))
         for endpoint in self._ready.difference(self.endpoints):
             self.ready(endpoint, yes=False)
 
-    def ready(self, endpoint: str, *, yes: bool) -> None:
+    def ready(self, endpoint: E, *, yes: bool) -> None:
         """Record whether *endpoint* is connected."""
         if yes and endpoint in self.endpoints:
             self._ready.add(endpoint)
@@ -37,25 +39,25 @@ class RoundRobinPicker:
             self._healthy.discard(endpoint)
             self._healthy_s.pop(endpoint, None)
 
-    def is_ready(self, endpoint: str) -> bool:
+    def is_ready(self, endpoint: E) -> bool:
         return endpoint in self._ready
 
-    def passed(self, endpoint: str, now_s: float) -> None:
+    def passed(self, endpoint: E, now_s: float) -> None:
         """Record that *endpoint* has passed a health check."""
         if endpoint in self._ready:
             self._healthy.add(endpoint)
             self._healthy_s[endpoint] = now_s
 
-    def failed(self, endpoint: str) -> None:
+    def failed(self, endpoint: E) -> None:
         """Avoid *endpoint* until it passes a health check."""
         self._healthy.discard(endpoint)
 
-    def should_leave(self, endpoint: str) -> bool:
+    def should_leave(self, endpoint: E) -> bool:
         """Whether calls in flight at *endpoint*, which has failed, would fare better at another one."""
         since_s = self._healthy_s.get(endpoint, -math.inf)
         return any(self._healthy_s[other] >= since_s + LAG_S_MAX for other in self._healthy)
 
-    def avoids(self, endpoint: str) -> bool:
+    def avoids(self, endpoint: E) -> bool:
         """Whether *endpoint* is not healthy, while another one is."""
         return self.has_healthy and endpoint not in self._healthy
 
@@ -68,11 +70,11 @@ class RoundRobinPicker:
         """Number of connected endpoints."""
         return len(self._ready)
 
-    def by_health(self) -> tuple[str, ...]:
+    def by_health(self) -> tuple[E, ...]:
         """Return all endpoints, the healthy ones first."""
         return tuple(sorted(self.endpoints, key=lambda endpoint: endpoint not in self._healthy))
 
-    def take(self, without: Collection[str] = ()) -> str | None:
+    def take(self, without: Collection[E] = ()) -> E | None:
         """Return the next healthy endpoint that is not in *without*, or else a connected one, or else None."""
         usable = self._healthy.difference(without) or self._ready.difference(without)
         count = len(self.endpoints)

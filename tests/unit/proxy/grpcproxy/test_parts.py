@@ -30,8 +30,8 @@ from actcd.proxy.grpcproxy.messages import SendMessage
 from actcd.proxy.grpcproxy.metadata import InvalidMetadataError, group_of, metadata_of
 from actcd.proxy.grpcproxy.register import decode_endpoint, encode_endpoint
 from actcd.proxy.grpcproxy.streams import OwnStream
-from actcd.proxy.grpcproxy.upstream.actor import address_of
 from actcd.proxy.grpcproxy.upstream.picker import RoundRobinPicker
+from actcd.proxy.grpcproxy.upstream.targets import address_of
 from tests.support.fakes import FakeCall, FakeMailbox, FakeStream
 
 if TYPE_CHECKING:

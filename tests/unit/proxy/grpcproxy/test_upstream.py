@@ -17,8 +17,9 @@ from actcd.client.http2 import Connection
 from actcd.net.tls.context import ReloadingValue, TlsFiles
 from actcd.proto.rpc_pb2 import Member, MemberListResponse, WatchResponse
 from actcd.proxy.grpcproxy.settings import Upstream
-from actcd.proxy.grpcproxy.upstream.actor import LEAVING_S, UpstreamActor
+from actcd.proxy.grpcproxy.upstream.actor import UpstreamActor
 from actcd.proxy.grpcproxy.upstream.credentials import upstream_tls
+from actcd.proxy.grpcproxy.upstream.members import LEAVING_S
 from tests.support.pki import Authority
 
 if TYPE_CHECKING:
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from actcd.actors.runtime.address import Address
+    from actcd.proxy.grpcproxy.upstream.targets import Target
 
 WAIT_S = 10.0
 
@@ -38,7 +40,8 @@ class Channels:
         self.drained: dict[str, float] = {}
         self._changed = threading.Condition()
 
-    async def __call__(self, endpoint: str, /) -> Any:
+    async def __call__(self, target: Target, /) -> Any:
+        endpoint = str(target)
         self._note(lambda: self.made.append(endpoint))
         return Channel(endpoint, self)
 
