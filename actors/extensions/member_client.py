@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import threading
-from contextlib import AbstractContextManager, nullcontext
-from typing import TYPE_CHECKING, Any, Final, cast
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from actcd.client.blocking.client import Client
 from actcd.client.blocking.connections import Connections
@@ -18,12 +17,6 @@ if TYPE_CHECKING:
     import socket
     from collections.abc import Callable, Mapping
 
-    from google.protobuf.message import Message
-
-    from actcd.client.blocking.caller import Caller
-    from actcd.client.methods import Method
-    from actcd.client.settings import CallInfo
-
     WriteHeaders = Callable[[bytes, bytes], Mapping[str, str]]
     """Returns further headers for a write, given its tag in an entry and its bytes."""
 
@@ -32,9 +25,6 @@ WRITES: Final = {
     PATHS["DeleteRange"]: tags.ENTRY_DELETE_RANGE,
     PATHS["Txn"]: tags.ENTRY_TXN,
 }
-
-_write: Final = threading.local()
-"""`headers` are those of the write that this thread is making."""
 
 
 class MemberClient(Client):
@@ -52,34 +42,11 @@ class MemberClient(Client):
             connect_timeout_s=TIMEOUT_S,
             token=token and (lambda: token),  # with a function, a call is repeated if the permissions change meanwhile
             headers=tuple(headers.items()),
-            trace=None if write_headers is None else _add_write_headers,
+            headers_of=None if write_headers is None else partial(_headers_of, write_headers),
         )
         self._connections = Connections.of(settings, Login())
-        if write_headers is not None:
-            calls = _CallsWithWriteHeaders(self._connections.calls, write_headers)
-            self._connections = self._connections._replace(calls=cast("Caller", calls))
         self._caller = self._connections.calls
 
 
-class _CallsWithWriteHeaders:
-    """Wraps a Caller, because the hook `trace`, which can add headers, does not see the request."""
-
-    def __init__(self, calls: Caller, write_headers: WriteHeaders) -> None:
-        self._calls = calls
-        self._write_headers = write_headers
-
-    def call(self, method: Method, request: Message, *args: Any, **kwargs: Any) -> Any:
-        if method.path in WRITES:
-            _write.headers = self._write_headers(WRITES[method.path], request.SerializeToString())
-        try:
-            return self._calls.call(method, request, *args, **kwargs)
-        finally:
-            _write.headers = {}
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._calls, name)
-
-
-def _add_write_headers(call: CallInfo) -> AbstractContextManager[None]:
-    call.headers.update(getattr(_write, "headers", {}))
-    return nullcontext()
+def _headers_of(write_headers: WriteHeaders, path: str, request: bytes) -> Mapping[str, str]:
+    return write_headers(WRITES[path], request) if path in WRITES else {}

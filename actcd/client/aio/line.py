@@ -15,7 +15,7 @@ from actcd.client.settings import CallInfo, checked_token
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Sequence
 
     from google.protobuf.message import Message
 
@@ -87,12 +87,15 @@ class Line:
         """When the first call began that was cancelled since the last answer."""
         self._blocks: dict[tuple[str, bool], bytes] = {}
 
-    async def ask(self, method: Method, payload: bytes, deadline_s: float) -> bytes | Outcome:
-        """Make one attempt at a call; return its answer, or why there is none."""
+    async def ask(
+        self, method: Method, payload: bytes, deadline_s: float, headers: Sequence[tuple[str, str]] = ()
+    ) -> bytes | Outcome:
+        """Make one attempt at a call, with further *headers*; return its answer, or why there is none."""
         trace = self.settings.trace
         if trace is None:
-            return await self._ask(method, self._block(method), payload, deadline_s)
-        info = CallInfo(method.path, str(self.channel.endpoint), {})
+            block = self._encode(method, headers) if headers else self._block(method)
+            return await self._ask(method, block, payload, deadline_s)
+        info = CallInfo(method.path, str(self.channel.endpoint), dict(headers))
         failure = None
         try:
             with trace(info):
