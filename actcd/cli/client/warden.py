@@ -165,40 +165,63 @@ def _send(process_id: int, number: int) -> bool:
     return True
 
 
+class _Orders:
+    """Follows the lines of the command."""
+
+    def __init__(self, family: Family) -> None:
+        self._family = family
+        self._unread = b""
+        self._ends_s: float | None = None
+        self.is_ending = False
+        """Whether the program was asked to end."""
+        self.stop_signal: int | None = None
+        """The first signal of the stop, once that is due."""
+
+    def wait_s(self) -> float | None:
+        """Return the longest wait for the next line; None if there is no limit."""
+        return None if self._ends_s is None else max(self._ends_s - time.monotonic(), 0.0)
+
+    def take(self, data: bytes) -> None:
+        """Follow the lines that *data* completes, up to a stop.  No data means the end of the input."""
+        if not data:
+            self.stop_signal = signal.SIGKILL
+        *lines, self._unread = (self._unread + data).split(b"\n")
+        for word, number in map(bytes.split, lines):
+            if self.stop_signal is None:
+                self._follow(word, int(number))
+
+    def _follow(self, word: bytes, number: int) -> None:
+        if word == b"program":
+            self._family.signal_program(number)
+        elif word == b"all":
+            self._family.signal_all(number)
+        elif word == b"others":
+            self._family.signal_others(number)
+        elif word == b"ending":
+            self.is_ending = True
+        elif word == b"lasts":
+            self._ends_s = time.monotonic() + number / 1000
+        else:
+            self.stop_signal = signal.SIGTERM
+
+
 def _serve(family: Family, command: int, wakes: int) -> None:
     """Follow the lines of the *command* until the program has ended, and then its children if they must."""
-    unread, is_ending, ends_s = b"", False, None
+    orders = _Orders(family)
     while family.code is None:
-        wait_s = None if ends_s is None else max(ends_s - time.monotonic(), 0.0)
-        ready = select.select([command, wakes], [], [], wait_s)[0]
+        ready = select.select([command, wakes], [], [], orders.wait_s())[0]
         if wakes in ready:
             os.read(wakes, 4096)
         family.reap()
         if command in ready:
-            if not (data := os.read(command, 4096)):
-                family.stop(signal.SIGKILL)
-                return
-            *lines, unread = (unread + data).split(b"\n")
-            for word, number in map(bytes.split, lines):
-                if word == b"program":
-                    family.signal_program(int(number))
-                elif word == b"all":
-                    family.signal_all(int(number))
-                elif word == b"others":
-                    family.signal_others(int(number))
-                elif word == b"ending":
-                    is_ending = True
-                elif word == b"lasts":
-                    ends_s = time.monotonic() + int(number) / 1000
-                else:
-                    family.stop(signal.SIGTERM)
-                    return
-        elif not ready:
-            family.stop(signal.SIGTERM)
+            orders.take(os.read(command, 4096))
+        stop_signal = orders.stop_signal if ready else signal.SIGTERM  # without a new line in time, the lock has ended
+        if stop_signal is not None:
+            family.stop(stop_signal)
             return
     if family.code == -signal.SIGINT:  # the children have got it, too, and SIGTERM would cut their clean-up short
         family.stop(0)
-    elif family.code < 0 or is_ending:  # otherwise the program may have started them to outlive it
+    elif family.code < 0 or orders.is_ending:  # otherwise the program may have started them to outlive it
         family.stop(signal.SIGTERM)
 
 
