@@ -126,7 +126,7 @@ def test_hanging_lookups_are_bounded_and_a_late_answer_is_kept(names, monkeypatc
     monkeypatch.setattr(lookups, "REPEAT_S", 0)
     names.publish("a.test", "127.0.0.1")
     names.fall_silent()
-    while dialing.look_up("a.test", 1)._question._permits:
+    while dialing.look_up("a.test", 1)._question._permits.are_left:
         pass
     for _ in range(20):
         with pytest.raises(TimeoutError):
