@@ -232,7 +232,7 @@ def test_the_copy_admits_no_other_program(source, drill, monkeypatch):
 
     def try_ports(copy, revision):
         member = copy._node.config().member
-        context = ssl.create_default_context(cafile=copy._connection.cacert)
+        context = ssl.create_default_context(cafile=copy._client.settings.ca)
         for url in (*member.listen_client_urls, *member.listen_peer_urls):
             with pytest.raises(OSError, match=r"(?i)certificate|reset|closed|EOF|pipe"):
                 build_opener(ProxyHandler({}), HTTPSHandler(context=context)).open(f"{url}/version", timeout=60)
