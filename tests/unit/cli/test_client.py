@@ -216,7 +216,7 @@ def test_requests_of_a_transaction() -> None:
 
 def test_a_start_loads_only_the_client() -> None:
     """Users wait for each start, so it does not import the server, its store, its configuration or other commands."""
-    code = "import sys; from actcd.cli.client import program; program.load('put'); print(*sorted(sys.modules))"
+    code = "import sys; from actcd.cli.client import connection, program; program.load('put'); print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     heavy = (
         *("yaml", "structlog", "plyvel", "cryptography", "pykka", "actcd.config.schema", "actcd.core", "actcd.net"),
