@@ -20,27 +20,28 @@ from actcd.compiled import use_compiled
 use_compiled()  # before any compiled module is imported
 
 from actcd.cli.client import top_tables
-from actcd.cli.client.connection import CommandClient, Method
 from actcd.cli.client.du_sources import DENIED, UNIMPLEMENTED
 from actcd.cli.client.endpoints import WHOLE_CLUSTER, each_endpoint
 from actcd.cli.client.errors import CommandError
 from actcd.cli.client.usage_output import FORMAT, SHARED, put_text
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.commands import BadArguments, Command, choice_option, duration_option, number_option
+from actcd.client.methods import methods_in
 from actcd.core.printable import printable
 from actcd.core.usage.load import DURATION_S_MAX, DURATION_S_MIN, ROWS_MAX
+from actcd.proto import usage_pb2
 from actcd.proto.usage_pb2 import TopRequest, TopResponse
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.cli.client.connection import Settings
+    from actcd.cli.client.connection import CommandClient
     from actcd.cli.tools.commands import Invocation
 
     Results = dict[str, TopResponse | str]
     """The latest response of each endpoint, or its error."""
 
-TOP: Final = Method("/actcdpb.Usage/Top", TopResponse)
+TOP: Final = methods_in(usage_pb2)["Top"]
 """Not repeated by the client, because the screen would show old figures for a lost member until the timeout."""
 _INTERVAL = duration_option("interval", "Duration of each measurement", 1.0)
 _SORT = choice_option("sort", "Order of the rows; in a terminal also the keys t, r and b", tuple(top_tables.ORDERS))
@@ -55,12 +56,12 @@ def _top(given: Invocation) -> None:
     if not 1 <= rows_max <= ROWS_MAX:
         raise BadArguments(f"--rows must be from 1 to {ROWS_MAX}")
     is_live = sys.stdout.isatty() and not as_json
-    members = {settings.endpoints[0]: settings for settings in each_endpoint(given)}
+    members = {client.endpoints[0]: client for client in each_endpoint(given)}
     if not members:
         raise BadArguments("at least one Endpoint is required in client config")
     arrived: SimpleQueue[tuple[str, TopResponse | str]] = SimpleQueue()
-    for settings in members.values():
-        Thread(target=_measure, args=(settings, interval_s, arrived, is_live), daemon=True).start()
+    for client in members.values():
+        Thread(target=_measure, args=(client, interval_s, arrived, is_live), daemon=True).start()
     with suppress(KeyboardInterrupt):
         results: Results = {}
         while len(results) < len(members):
@@ -77,13 +78,13 @@ def _top(given: Invocation) -> None:
 
 
 def _measure(
-    settings: Settings, interval_s: float, arrived: SimpleQueue[tuple[str, TopResponse | str]], repeats: bool
+    client: CommandClient, interval_s: float, arrived: SimpleQueue[tuple[str, TopResponse | str]], repeats: bool
 ) -> None:
-    (endpoint,) = settings.endpoints
-    settings = settings._replace(command_timeout_s=settings.command_timeout_s + interval_s)
+    (endpoint,) = client.endpoints
+    client.settings = client.settings._replace(timeout_s=client.settings.timeout_s + interval_s)
     while True:
         try:
-            with CommandClient(settings) as client:
+            with client:
                 while True:
                     arrived.put((endpoint, client.call(TOP, TopRequest(duration_s=interval_s))))
                     if not repeats:
@@ -97,7 +98,7 @@ def _measure(
 
 def _explained(error: str) -> str:
     if error.startswith(UNIMPLEMENTED):
-        return "only a member of actcd measures its load; this is an etcd, a proxy or an older release"
+        return "only a member of actcd measures its load; this is an etcd or a proxy"
     return f"{error} (actcd top needs the role root)" if error.endswith(DENIED) else error
 
 
