@@ -14,6 +14,7 @@ from actcd.storage.leveldb import open_leveldb
 from tests.disks.disk import Point
 from tests.disks.lab import Failed, until
 from tests.disks.oracle import LEASE, Scenario, encoded
+from tests.support.first_layout import move_records_to_rows
 
 FAULTS = {
     "create": "kill ENOSPC",
@@ -215,6 +216,16 @@ class Rebuild(FirstStart):
         self.fill(self.lab.member())
         with closing(open_leveldb(self.member.data_dir / "member" / "db")) as backend:
             backend.write([(REBUILD_MARK, b"")])
+
+
+class Conversion(FirstStart):
+    """The store has its records as rows of LevelDB, like one of the first layout."""
+
+    wanted = "/db"
+
+    def prepare(self):
+        self.fill(self.lab.member())
+        move_records_to_rows(self.member.data_dir / "member" / "db")
 
 
 class Renewal(Running):

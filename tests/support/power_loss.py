@@ -48,6 +48,11 @@ class Node:
         return {name: node.image(survivors) for name, node in entries.items() if node and name not in _UNREAD}
 
 
+def everything(_node, unsynced):
+    """The state after a kill."""
+    return unsynced
+
+
 def nothing(_node, _unsynced):
     return []
 

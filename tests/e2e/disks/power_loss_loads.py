@@ -4,17 +4,21 @@ import json
 import os
 import sys
 import threading
+from contextlib import closing
 from pathlib import Path
 from random import Random
 
 import actcd
 from actcd.cli.__main__ import main
 from actcd.core.mvcc.store import Store
+from actcd.core.mvcc.upkeep import rebuild
 from actcd.core.mvcc.upkeep.rebuild import rebuild_in_place
 from actcd.files import piecewise_delete
+from actcd.files.datasync import sync_path
 from actcd.net.ports import reserve_port
 from actcd.storage import leveldb, leveldb_batch, leveldb_batch_writer, leveldb_opening, leveldb_repair, merge_plan
 from actcd.storage.records import cleaning, log, segment
+from tests.support.first_layout import write_first_layout, write_mixed
 from tests.support.power_loss import promise
 
 ENTRIES_COUNT = 150
@@ -106,6 +110,17 @@ def pieces(folder):
     rebuild_in_place(small.store.backend)
     small.apply(compacts=False, syncs=True)
     small.store.close()
+
+
+def conversion(folder, is_mixed):
+    """Write an old store, promise 1, convert it, and promise 2."""
+    (write_mixed if is_mixed else write_first_layout)(folder / "db")
+    for path in (*folder.rglob("*"), folder):
+        sync_path(path)
+    promise(1)
+    rebuild.BATCH_SIZE_BYTES = log.SEGMENT_SIZE_BYTES = 100
+    with closing(leveldb.open_leveldb(folder / "db")):
+        promise(2)
 
 
 def node_in(folder, settings):

@@ -23,10 +23,12 @@ from actcd.core.mvcc.upkeep.rebuild import needs_rebuild, rebuild_in_place
 from actcd.core.steps import finish
 from actcd.storage.leveldb import open_leveldb
 from tests.e2e.disks import power_loss_loads as loads
+from tests.support.first_layout import INTACT, NEWER, expect_converted, records_in
 from tests.support.power_loss import (
     Disk,
     at_random,
     can_record,
+    everything,
     nothing,
     only_contents,
     only_names,
@@ -87,6 +89,17 @@ def test_every_extreme_image_of_the_store_opens_without_a_gap(tmp_path):
     for image, synced_index in disk.images(calls, nothing, only_removals, only_names, only_contents):
         check_store(image, synced_index, tmp_path / "image")
     assert disk.promised == 17
+
+
+@pytest.mark.parametrize("is_mixed", [False, True])
+def test_a_kill_or_power_loss_during_the_conversion_of_the_first_layout_leaves_a_whole_store(tmp_path, is_mixed):
+    disk, calls = recorded(loads.conversion, tmp_path, is_mixed=is_mixed)
+    for image, promised in disk.images(calls, everything, nothing, only_removals, only_names, only_contents):
+        if promised:
+            write_image(image, tmp_path / "image")
+            expect_converted(tmp_path / "image/db", records_in(INTACT | NEWER if is_mixed else INTACT))
+            shutil.rmtree(tmp_path / "image")
+    assert disk.promised == 2
 
 
 def kind_of_moment(folder):

@@ -39,7 +39,7 @@ def test_deleted_keys_stay_deleted_after_compactions_beside_an_open_view(tmp_pat
     if first_layout:
         database.put(LAYOUT + b"version", b"1")
         backend.close()
-        backend = open_leveldb(tmp_path, durable=False)
+        backend = open_leveldb(tmp_path, durable=False, on_trial=True)  # LevelDB may merge before the conversion
         database = backend._source
     # Compact the first of each two tables that share a key, as LevelDB does sooner or later.
     tables = TABLE.findall(database.get_property(b"leveldb.sstables").decode())
