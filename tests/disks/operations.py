@@ -336,5 +336,5 @@ class SeatRestoresOnStart(RestoreOnStart):
         return member
 
 
-ALL = (FirstStart, Restart, Replay, ForceNewCluster, Stop, Rotation, Defrag, Pieces, Rebuild, Renewal)
-ALL += (ReceiveSnapshot, ScheduledBackup, InstallRestored, RestoreOnStart, SeatRestoresOnStart)
+ALL = (FirstStart, Restart, Replay, ForceNewCluster, Stop, Rotation, Defrag, Pieces, Rebuild, Conversion)
+ALL += (Renewal, ReceiveSnapshot, ScheduledBackup, InstallRestored, RestoreOnStart, SeatRestoresOnStart)
