@@ -1,7 +1,12 @@
-"""Data directories written by earlier versions of actcd, each kept as a text file with the answers that it must give.
+"""One data directory for each stored format, kept as a text file with the answers that it must give.
+
+    store-layout-1   the last version with the records in LevelDB
+    store-mixed      46b554d, continued by b7bd5fc1: no sizes of garbage, and no small files
+    store-layout-2   a seat of 0.9.0 after a restore, with its small files and a received snapshot
+    raft-log         46b554d, without the store, so that all data comes from the log and its snapshots
 
 ``python -m tests.e2e.layouts NAME`` makes tests/e2e/layouts/NAME.json with the server of this checkout. Make a new file
-when the layout has changed. Never make an existing one again: the data on users' disks does not change either.
+for a new format. Never make an existing one again: the data on users' disks does not change either.
 """
 
 import base64
@@ -46,7 +51,7 @@ def fill(client: Stubs) -> None:
     client.auth.UserGrantRole(pb.AuthUserGrantRoleRequest(user="rita", role="reader"))
 
 
-def answers(client: Stubs) -> dict[str, Any]:
+def answers(client: Stubs, compacted: int = COMPACTED) -> dict[str, Any]:
     """Everything that a client can request, in a form that JSON can represent."""
 
     def told(message: Message) -> dict[str, Any]:
@@ -56,7 +61,7 @@ def answers(client: Stubs) -> dict[str, Any]:
 
     now = client.kv.Range(pb.RangeRequest(key=EVERY_KEY, range_end=EVERY_KEY))
     # The hash at the compaction revision itself changes at the next start, as in etcd.
-    revisions = range(COMPACTED + 1, now.header.revision + 1, 7)
+    revisions = range(compacted + 1, now.header.revision + 1, 7)
     return {
         "cluster": now.header.cluster_id,
         "member": now.header.member_id,
@@ -112,7 +117,7 @@ def main(name: str) -> None:
             client.kv.Put(pb.PutRequest(key=b"last", value=b"in the log alone"))
             holds = answers(client)
         server.kill()
-        kept = {"holds": holds, "files": pack(server.data_dir)}
+        kept = {"compacted": COMPACTED, "holds": holds, "files": pack(server.data_dir)}
     path.write_text(json.dumps(kept, indent=1) + "\n")
 
 
