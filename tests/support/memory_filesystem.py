@@ -1,10 +1,13 @@
-"""A disk in memory, which can fill up, fail, and lose or tear data that was not synced."""
+"""A disk in memory, which can fill up, fail, and lose or tear data that was not synced.
+
+power_loss.py has the model of a power loss for real folders.
+"""
 
 from __future__ import annotations
 
 import errno
 import os
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import SECTOR_SIZE_BYTES, File, FileSystem
@@ -14,6 +17,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
     from random import Random
+
+Unsynced = Literal["names", "contents"]
 
 _PLENTY_BYTES = 1 << 40
 """Free space of an unlimited disk in memory."""
@@ -44,6 +49,13 @@ class _MemoryContent:
         else:
             self.data.extend(bytes(size - len(self.data)))
 
+    def sync(self) -> None:
+        self.unsynced, self.synced_size = {}, len(self.data)
+
+    def write_back(self, kind: Unsynced) -> None:
+        if kind == "contents":
+            self.sync()
+
     def crash(self, random: Random | None) -> None:
         """Revert unsynced changes: everything, or random sectors if *random* is given."""
         if random is None or random.random() < 0.5:
@@ -70,6 +82,15 @@ class _MemoryFolder:
     def change(self, entries: dict[str, _MemoryContent | _MemoryFolder]) -> None:
         self.entries = entries
         self.history.append(entries)
+
+    def sync(self) -> None:
+        self.durable, self.history = self.entries, []
+
+    def write_back(self, kind: Unsynced) -> None:
+        if kind == "names":
+            self.sync()
+        for entry in self.entries.values():
+            entry.write_back(kind)
 
     def crash(self, random: Random | None) -> None:
         """Revert to the durable entries, or to a random state since then if *random* is given."""
@@ -152,7 +173,7 @@ class MemoryFile(File):
             content.lost.update(content.unsynced)
             content.unsynced = {}
             raise OSError(error_number, os.strerror(error_number), str(self._path))
-        content.unsynced, content.synced_size = {}, len(content.data)
+        content.sync()
 
     @override
     def lock(self) -> None:
@@ -199,6 +220,11 @@ class MemoryFileSystem(FileSystem):
         self.next_sync_error = self.changes_left = None
         self._root.crash(random)
 
+    def crash_keeping(self, kind: Unsynced) -> None:
+        """Lose everything that was not synced, except all changes of one *kind*."""
+        self._root.write_back(kind)
+        self.crash()
+
     def end_process(self) -> None:
         """Invalidate all handles and locks. All written data remains, as in the page cache."""
         self.boots += 1
@@ -232,7 +258,7 @@ class MemoryFileSystem(FileSystem):
             if below is None:
                 below = _MemoryFolder()
                 at.change({**at.entries, part: below})
-                at.durable, at.history = at.entries, []
+                at.sync()
             if not isinstance(below, _MemoryFolder):
                 raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), str(folder))
             at = below
@@ -295,8 +321,7 @@ class MemoryFileSystem(FileSystem):
     @override
     def fsync_folder(self, folder: Path) -> None:
         self.note_change(folder)
-        found = self._folder(folder)
-        found.durable, found.history = found.entries, []
+        self._folder(folder).sync()
 
     @override
     def free_bytes(self, folder: Path) -> int:

@@ -19,7 +19,7 @@ from actcd.net.ports import reserve_port
 from actcd.storage import leveldb, leveldb_batch, leveldb_batch_writer, leveldb_opening, leveldb_repair, merge_plan
 from actcd.storage.records import cleaning, log, segment
 from tests.support.first_layout import write_first_layout, write_mixed
-from tests.support.power_loss import promise
+from tests.support.traced_calls import promise
 
 ENTRIES_COUNT = 150
 DEFAULT_TIMEOUTS = {"heartbeat-interval": 100, "election-timeout": 1000}

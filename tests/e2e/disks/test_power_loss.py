@@ -25,17 +25,15 @@ from actcd.storage.leveldb import open_leveldb
 from tests.e2e.disks import power_loss_loads as loads
 from tests.support.first_layout import INTACT, NEWER, expect_converted, records_in
 from tests.support.power_loss import (
-    Disk,
     at_random,
-    can_record,
     everything,
     nothing,
     only_contents,
     only_names,
     only_removals,
-    record_calls,
     write_image,
 )
+from tests.support.traced_calls import Disk, can_record, record_calls
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
 

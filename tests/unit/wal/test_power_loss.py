@@ -32,7 +32,7 @@ SNAP = FOLDER.with_name("snap")
 
 
 class Disk(MemoryFileSystem):
-    """Knows its open files, and can lose power in the worst ways."""
+    """Has a folder for snapshots, and knows its open files."""
 
     def __init__(self):
         super().__init__()
@@ -52,16 +52,6 @@ class Disk(MemoryFileSystem):
             with pytest.raises(OSError, match=rf"Errno {errno.EBADF}"):
                 file.size()
 
-    def lose_power(self, keeps):
-        """Of all that was not synced, only the "names" or only the "contents" reach the disk."""
-        self.end_process()
-        for folder in (FOLDER, SNAP) if self.exists(FOLDER) else ():
-            if keeps == "names":
-                self.fsync_folder(folder)
-            for name in self.list(folder) if keeps == "contents" else ():
-                self.open(folder / name).fdatasync()
-        self.crash()
-
 
 def interrupted(prepare, operation, keeps):
     """Yield a disk for each step at which *operation* can fail, and one after its success, each after a power loss."""
@@ -75,7 +65,7 @@ def interrupted(prepare, operation, keeps):
             has_ended = False
         else:
             has_ended = True
-        fs.lose_power(keeps)
+        fs.crash_keeping(keeps)
         yield fs, has_ended
         if has_ended:
             return

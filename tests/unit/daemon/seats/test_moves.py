@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from actcd.daemon.seats.folder import SeatFolder
+from tests.support.crash_points import Moments
+from tests.support.linux import needs_linux
 
 DATA = ("wal/0.wal", "wal/1.wal", "snap/1.snap", "db/CURRENT")
 
@@ -25,43 +27,23 @@ def texts(*folders):
     return {path.read_text() for folder in folders for path in folder.rglob("*") if path.is_file()}
 
 
-class Disk:
-    """Follows the names below *root* that a power loss would leave, and fails if it would lose one of *kept*.
+def durable_after(change, root, kept, monkeypatch):
+    """Make a *change*, during which no crash may lose one of the texts *kept*.
 
-    A new name is durable when its folder is synced. An unlinked one may be gone at once.
+    Return its result, and each state in which a power loss may then leave *root*, as texts by their paths.
     """
+    states = []
 
-    def __init__(self, root, kept, monkeypatch):
-        self._root, self._kept, self._synced = root, kept, {}
-        for folder in (root, *root.rglob("*/")):
-            self._record(folder)
-        unlink = os.unlink
+    def look(moment, left):
+        states.append({path.relative_to(left): path.read_text() for path in left.rglob("*") if path.is_file()})
+        assert kept <= {*states[-1].values()}, moment
 
-        def unlinking(path, **options):
-            unlink(path, **options)
-            if not options:
-                self._synced.get(Path(path).parent.stat().st_ino, {}).pop(Path(path).name, None)
-                assert self._kept <= {*self.durable().values()}
-
-        monkeypatch.setattr(os, "unlink", unlinking)
-        monkeypatch.setattr("actcd.files.datasync.full_sync", self._sync)
-
-    def durable(self, folder=None, path=Path()):
-        """Return the contents of the files after a power loss, by their paths."""
-        found = {}
-        for name, it in self._synced.get(folder or self._root.stat().st_ino, {}).items():
-            found |= {path / name: it} if isinstance(it, str) else self.durable(it, path / name)
-        return found
-
-    def _sync(self, descriptor):
-        for folder in (self._root, *self._root.rglob("*/")):
-            if os.path.samestat(folder.stat(), os.fstat(descriptor)):
-                self._record(folder)
-        assert self._kept <= {*self.durable().values()}
-
-    def _record(self, folder):
-        names = {it.name: it.stat().st_ino if it.is_dir() else it.read_text() for it in folder.iterdir()}
-        self._synced[folder.stat().st_ino] = names
+    with monkeypatch.context() as patch:
+        moments = Moments(root, look, patch)
+        result = change()
+        states.clear()
+        moments.end()
+    return result, states
 
 
 @pytest.fixture(params=["one volume", "a volume for the log"])
@@ -79,19 +61,20 @@ def folder(request, tmp_path, monkeypatch):
     return SeatFolder(tmp_path / "data", volume)
 
 
+@needs_linux
 def test_a_power_loss_at_any_step_of_a_move_loses_no_data(folder, tmp_path, monkeypatch):
-    disk = Disk(tmp_path, fill(folder, "old"), monkeypatch)
-    member = folder.move_aside(0.0).relative_to(tmp_path) / "member"
-    assert disk.durable() == {member / name: f"old {name}" for name in DATA}
+    aside, states = durable_after(lambda: folder.move_aside(0.0), tmp_path, fill(folder, "old"), monkeypatch)
+    member = aside.relative_to(tmp_path) / "member"
+    assert states == [{member / name: f"old {name}" for name in DATA}]
 
 
+@needs_linux
 def test_a_power_loss_after_the_offer_of_new_data_loses_neither_that_nor_the_old(folder, tmp_path, monkeypatch):
     new = SeatFolder(folder.path / "work")
     old_texts, new_texts = fill(folder, "old"), fill(new, "new")
-    disk = Disk(tmp_path, old_texts | new_texts, monkeypatch)
-    folder.offer(new)
-    assert Path("data/recovered/member/db/CURRENT") in disk.durable()
-    aside = folder.install_recovered(0.0)
+    _, states = durable_after(lambda: folder.offer(new), tmp_path, old_texts | new_texts, monkeypatch)
+    assert all(Path("data/recovered/member/db/CURRENT") in files for files in states)
+    aside, _ = durable_after(lambda: folder.install_recovered(0.0), tmp_path, old_texts | new_texts, monkeypatch)
     assert (texts(aside), texts(*folder.data_folders)) == (old_texts, new_texts)
 
 
