@@ -16,7 +16,15 @@ from actcd.core.mvcc.upkeep.rebuild import rebuild_in_place
 from actcd.files import piecewise_delete
 from actcd.files.datasync import sync_path
 from actcd.net.ports import reserve_port
-from actcd.storage import leveldb, leveldb_batch, leveldb_batch_writer, leveldb_opening, leveldb_repair, merge_plan
+from actcd.storage import (
+    first_layout,
+    leveldb,
+    leveldb_batch,
+    leveldb_batch_writer,
+    leveldb_opening,
+    leveldb_repair,
+    merge_plan,
+)
 from actcd.storage.records import cleaning, log, segment
 from tests.support.first_layout import write_first_layout, write_mixed
 from tests.support.traced_calls import promise
@@ -119,6 +127,7 @@ def conversion(folder, is_mixed):
         sync_path(path)
     promise(1)
     rebuild.BATCH_SIZE_BYTES = log.SEGMENT_SIZE_BYTES = 100
+    first_layout.rebuild_in_place = lambda _backend: None  # the load "pieces" has a rebuild
     with closing(leveldb.open_leveldb(folder / "db")):
         promise(2)
 

@@ -89,7 +89,7 @@ def test_every_extreme_image_of_the_store_opens_without_a_gap(tmp_path):
     assert disk.promised == 17
 
 
-@pytest.mark.parametrize("is_mixed", [False, True])
+@pytest.mark.parametrize("is_mixed", [pytest.param(False, marks=pytest.mark.extended), True])
 def test_a_kill_or_power_loss_during_the_conversion_of_the_first_layout_leaves_a_whole_store(tmp_path, is_mixed):
     disk, calls = recorded(loads.conversion, tmp_path, is_mixed=is_mixed)
     for image, promised in disk.images(calls, everything, nothing, only_removals, only_names, only_contents):

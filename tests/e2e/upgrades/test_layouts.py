@@ -36,7 +36,7 @@ def test_data_of_earlier_versions_can_be_opened(tmp_path: Path, kept: Path) -> N
     """Data of an earlier version, left by a kill and partly only in the log, can be read, written and opened again."""
     then = json.loads(kept.read_text())
     compacted = then.get("compacted", layouts.COMPACTED)
-    server = Server(actcd(), tmp_path)
+    server = Server(actcd(), tmp_path, {"log-level": "info"})
     layouts.unpack(then["files"], server.data_dir)
     with running(server):
         with connect(server.endpoint) as client:
@@ -47,6 +47,8 @@ def test_data_of_earlier_versions_can_be_opened(tmp_path: Path, kept: Path) -> N
         server.start()
         with connect(server.endpoint) as client:
             assert layouts.answers(client, compacted) == now
+    conversions_count = server.log_path.read_text().count("converting a store that has the first layout")
+    assert conversions_count == (kept.stem in {"store-layout-1", "store-mixed"})
 
 
 @pytest.mark.parametrize("back", [0, 3])

@@ -8,7 +8,6 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.data_size import size_of_record
 from actcd.core.mvcc.key_encoding import Bucket, record_key
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.upkeep.rebuild import rebuild_in_place
 from actcd.core.types import Term
 from actcd.storage import plyvel
 from actcd.storage.bbolt.export import export
@@ -116,7 +115,6 @@ def test_records_of_the_first_layout_keep_their_size_in_the_conversion(tmp_path)
         for key, value in contents(old.store.backend):
             rows.put(key, value)
     with closing(open_leveldb(tmp_path, durable=False)) as backend:
-        rebuild_in_place(backend)
         applier = make_applier(backend)
         assert applier.data_bytes == old.data_bytes
         for _ in range(2):
