@@ -326,3 +326,23 @@ def test_a_replacement_that_finds_no_space_leaves_the_store_whole(store, monkeyp
     assert not finds_space(store.backend.drop_derived_rows)
     deletion(store).write()
     expect_deleted(store.backend)
+
+
+def test_a_new_database_that_cannot_create_its_next_log_replaces_nothing(tmp_path, monkeypatch):
+    """LevelDB then writes no table, and reports no error. The new database would be empty."""
+    fill_database = leveldb_opening._fill_database
+
+    def fill_without_next_log(folder, parts):
+        def blocking_parts():
+            yield from parts
+            for log in list(folder.glob("*.log")):
+                for more in range(1, 4):
+                    log.with_stem(f"{int(log.stem) + more:06}").symlink_to("missing/log")
+
+        fill_database(folder, blocking_parts())
+
+    monkeypatch.setattr(leveldb_opening, "_fill_database", fill_without_next_log)
+    with closing(open_leveldb(tmp_path, durable=False)) as backend:
+        backend.write([(b"Urita", b"a user")])
+        assert not finds_space(backend.drop_derived_rows)
+        assert backend.get(b"Urita") == b"a user"
