@@ -14,6 +14,7 @@ from actcd.storage.leveldb import open_leveldb
 from tests.disks.disk import Point
 from tests.disks.lab import Failed, until
 from tests.disks.oracle import LEASE, Scenario, encoded
+from tests.support.first_layout import move_records_to_rows
 
 FAULTS = {
     "create": "kill ENOSPC",
@@ -217,6 +218,16 @@ class Rebuild(FirstStart):
             backend.write([(REBUILD_MARK, b"")])
 
 
+class Conversion(FirstStart):
+    """The store has its records as rows of LevelDB, like one of the first layout."""
+
+    wanted = "/db"
+
+    def prepare(self):
+        self.fill(self.lab.member())
+        move_records_to_rows(self.member.data_dir / "member" / "db")
+
+
 class Renewal(Running):
     wanted = "/db"
 
@@ -325,5 +336,5 @@ class SeatRestoresOnStart(RestoreOnStart):
         return member
 
 
-ALL = (FirstStart, Restart, Replay, ForceNewCluster, Stop, Rotation, Defrag, Pieces, Rebuild, Renewal)
-ALL += (ReceiveSnapshot, ScheduledBackup, InstallRestored, RestoreOnStart, SeatRestoresOnStart)
+ALL = (FirstStart, Restart, Replay, ForceNewCluster, Stop, Rotation, Defrag, Pieces, Rebuild, Conversion)
+ALL += (Renewal, ReceiveSnapshot, ScheduledBackup, InstallRestored, RestoreOnStart, SeatRestoresOnStart)

@@ -103,7 +103,7 @@ def test_a_reopened_store_has_the_same_size(change, tmp_path, monkeypatch):
         assert make_applier(backend).data_bytes == applier.data_bytes == size_bytes
 
 
-def test_records_of_the_first_layout_count_until_they_are_compacted(tmp_path):
+def test_records_of_the_first_layout_keep_their_size_in_the_conversion(tmp_path):
     """That layout has its records in LevelDB's rows, as a store in memory has."""
     entries, old = Log(), make_applier()
     puts = [{"request_put": {"key": b"%d" % number}} for number in range(20)]
