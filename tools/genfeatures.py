@@ -30,7 +30,8 @@ from tests.support.fake_node import FakeNode
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from actcd.cli.tools.commands import Command, Option
+    from actcd.cli.command import Command
+    from actcd.cli.option import Option
 
 ROOT = Path(__file__).resolve().parent.parent
 PAGE = ROOT / "docs" / "compatibility.md"

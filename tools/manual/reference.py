@@ -8,7 +8,8 @@ from textwrap import dedent
 from typing import Final
 
 from actcd.cli.client.options import GLOBAL
-from actcd.cli.tools.commands import Command, help_of, option_lines
+from actcd.cli.command import Command
+from actcd.cli.help import help_of, option_lines
 from actcd.cli.tools.programs import program
 from actcd.config.schema import DECLARED
 from actcd.config.setting import Setting

@@ -14,7 +14,7 @@ from actcd.cli.archive.restore import RESTORE
 from actcd.cli.archive.restore_keys import RESTORE_KEYS
 from actcd.cli.archive.run import ADD_BASE, ADOPT, RUN
 from actcd.cli.archive.upkeep import PRUNE, VERIFY
-from actcd.cli.tools.commands import Command
+from actcd.cli.command import Command
 from actcd.cli.tools.global_flags import with_global_flags
 
 ARCHIVE = Command(

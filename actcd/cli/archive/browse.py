@@ -34,7 +34,8 @@ from actcd.cli.archive.showing import (
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.options import HEX, WRITE_OUT, print_options
 from actcd.cli.client.printing import print_response
-from actcd.cli.tools.commands import Command, Word, switch, text_option, write_out
+from actcd.cli.command import Command, Word
+from actcd.cli.option import switch, text_option, write_out
 from actcd.cli.tools.output import put_line, table
 from actcd.client.items import encode
 from actcd.core.sizes import human_size
@@ -46,7 +47,7 @@ if TYPE_CHECKING:
 
     from actcd.archive.reading.archive import Moment
     from actcd.archive.timelines.lineage import Line
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
     from actcd.client.items import Item
 
 _KEY = Word("KEY", "The key, any text")

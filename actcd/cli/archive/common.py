@@ -18,7 +18,8 @@ from actcd.archive.moments import read_moment, show_moment
 from actcd.archive.reading.archive import Archive, LastStates, date_of
 from actcd.archive.timelines.retention import Policy
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
-from actcd.cli.tools.commands import Option, Word, number_option, switch
+from actcd.cli.command import Word
+from actcd.cli.option import Option, number_option, switch
 from actcd.config.errors import BadValue
 from actcd.files.errors import error_text
 from actcd.inputs.kinds import Input
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
 
     from actcd.archive.buckets.objects import Objects
     from actcd.archive.reading.points import Point
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
 VARIABLE: Final = "ACTCD_ARCHIVE"
 _ENDING_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)

@@ -14,8 +14,8 @@ from actcd.cli.archive.common import IDENTITY, TIMELINE, URL, described, filled_
 from actcd.cli.archive.points import noted_points
 from actcd.cli.archive.restore import save_state
 from actcd.cli.client.errors import CommandError
+from actcd.cli.command import Command
 from actcd.cli.data.new_directory import RestoreError
-from actcd.cli.tools.commands import Command
 from actcd.cli.tools.output import Progress, put_line
 from actcd.core.sizes import human_size
 from actcd.daemon.process.rlimit import raise_limit_fully
@@ -29,7 +29,7 @@ from actcd.wal.errors import WalError
 if TYPE_CHECKING:
     from actcd.archive.reading.archive import Archive
     from actcd.archive.reading.restoring import Plan
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
 _ROOM: Final = "room for up to four times the store, plus 100 MB"
 """For the segments from a bucket, the snapshot, the copy's store, and its log."""

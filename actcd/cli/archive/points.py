@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from actcd.archive.reading.archive import Archive, Moment
     from actcd.archive.reading.points import Point
     from actcd.archive.timelines.lineage import Line
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
 _WAIT_S_MAX: Final = 120.0
 """Limit of the wait for a writer with a long `every-s`. It may be dead, and a restore is urgent."""

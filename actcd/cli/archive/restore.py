@@ -26,9 +26,10 @@ from actcd.cli.archive.common import (
 )
 from actcd.cli.archive.points import chosen_point
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
+from actcd.cli.command import Command
 from actcd.cli.data.new_directory import RestoreError
 from actcd.cli.data.restore import restore
-from actcd.cli.tools.commands import Command, switch
+from actcd.cli.option import switch
 from actcd.cli.tools.output import Progress, put_line
 from actcd.cli.tools.restoring import (
     BUMP,
@@ -54,7 +55,8 @@ from actcd.wal.errors import WalError
 if TYPE_CHECKING:
     from actcd.archive.reading.archive import Archive
     from actcd.archive.reading.restoring import Plan
-    from actcd.cli.tools.commands import Invocation, Option
+    from actcd.cli.command import Invocation
+    from actcd.cli.option import Option
 
 OLD_USERS = switch(
     "accept-old-users", "Restore the keys even if the archive has only earlier users and roles, or those of a copy"

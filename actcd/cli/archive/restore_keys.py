@@ -26,7 +26,8 @@ from actcd.cli.archive.points import chosen_point, is_foreign, owner_of
 from actcd.cli.archive.showing import key_text, value_text
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CallError, CommandError
 from actcd.cli.client.options import GLOBAL, client_of
-from actcd.cli.tools.commands import Command, switch, text_option
+from actcd.cli.command import Command
+from actcd.cli.option import switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.errors import EtcdError
 from actcd.client.items import encode, item_of
@@ -42,7 +43,7 @@ if TYPE_CHECKING:
     from actcd.archive.reading.archive import Archive
     from actcd.archive.reading.undelete import Plan, Write
     from actcd.cli.client.connection import CommandClient
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
     from actcd.client.items import Item
 
 _KEYS_PER_READ = 1000

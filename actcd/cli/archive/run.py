@@ -23,7 +23,8 @@ from actcd.archive.writing.takeover import adopt
 from actcd.cli.archive.common import KEEP_FLAGS, checked_url, filled_option, objects_at, place, reported
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.options import CONNECTION, client_of
-from actcd.cli.tools.commands import Command, Word, duration_option, switch, text_option
+from actcd.cli.command import Command, Word
+from actcd.cli.option import duration_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.errors import EtcdError
 from actcd.config.schema import Logging
@@ -34,7 +35,7 @@ from actcd.inputs.kinds import Input
 if TYPE_CHECKING:
     from types import FrameType
 
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
 TO = text_option("to", "The archive, if it is not given as a word", "", "URL", kind=Input.PLACE)
 EVERY = duration_option("every", "Changes reach the archive within this time", EVERY_S)

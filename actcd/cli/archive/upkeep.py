@@ -32,7 +32,7 @@ from actcd.cli.archive.common import (
 )
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import DISCOVERY_SRV, ENDPOINTS, GLOBAL, client_of
-from actcd.cli.tools.commands import Command
+from actcd.cli.command import Command
 from actcd.cli.tools.output import Progress, put_line
 from actcd.client.methods import METHODS
 from actcd.core.mvcc.upkeep.compaction import NEVER
@@ -43,7 +43,7 @@ from actcd.proto.rpc_pb2 import HashKVRequest
 if TYPE_CHECKING:
     from actcd.archive.format.catalog import Entry
     from actcd.archive.reading.restoring import Plan
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
 _LIVE = replace(ENDPOINTS, default="", meaning="Also compare the last archived state with this running cluster")
 

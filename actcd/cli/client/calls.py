@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from google.protobuf.message import Message
 
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
     from actcd.client.methods import Method
 
     Said = str | Callable[[Any, Any], Iterable[str]] | None

@@ -12,8 +12,9 @@ from actcd.cli.client.du_sources import DENIED, Counted, count_running, count_st
 from actcd.cli.client.errors import EXIT_INTERRUPTED, CallError, CommandError
 from actcd.cli.client.options import HEX, client_of
 from actcd.cli.client.usage_output import FORMAT, SHARED, bar, put_text
+from actcd.cli.command import BadArguments, Command, Word
+from actcd.cli.option import number_option, text_option
 from actcd.cli.signals import interruptible
-from actcd.cli.tools.commands import BadArguments, Command, Word, number_option, text_option
 from actcd.cli.tools.output import Progress
 from actcd.core.printable import printable_key, shortened
 from actcd.core.sizes import human_size
@@ -24,7 +25,7 @@ from actcd.proto.usage_pb2 import DiskUsageRequest
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
 _DEPTH = number_option("depth", "Levels of prefixes below PREFIX", 2)
 _PREFIXES = number_option("prefixes", f"Number of the largest prefixes to show, at most {LARGEST_MAX}", 25)

@@ -12,7 +12,8 @@ from actcd.cli.client.calls import calling
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import ENDPOINTS, GLOBAL, client_of, print_options
 from actcd.cli.client.printing import EndpointHash, EndpointHealth, EndpointStatus, print_response
-from actcd.cli.tools.commands import Command, number_option, switch
+from actcd.cli.command import Command
+from actcd.cli.option import number_option, switch
 from actcd.cli.tools.output import put_line
 from actcd.client.blocking.admin import Admin
 from actcd.client.methods import METHODS, Method
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
     from google.protobuf.message import Message
 
     from actcd.cli.client.connection import CommandClient
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
 WHOLE_CLUSTER = switch("cluster", "Use all members of the cluster, not only --endpoints")
 _REVISION = number_option("rev", "Revision of the hash; the latest if not given")

@@ -13,8 +13,9 @@ from actcd.cli.client.calls import calling
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.options import COMMAND_TIMEOUT, GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
+from actcd.cli.command import Command, Word
 from actcd.cli.names import has_etcds_name
-from actcd.cli.tools.commands import Command, Word, choice_option, number_option, switch, text_option
+from actcd.cli.option import choice_option, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.methods import METHODS
 from actcd.config.errors import BadValue
@@ -25,7 +26,8 @@ from actcd.inputs.kinds import Input
 from actcd.proto.rpc_pb2 import CompactionRequest, DeleteRangeRequest, PutRequest, RangeRequest, RangeResponse
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Invocation, Option
+    from actcd.cli.command import Invocation
+    from actcd.cli.option import Option
 
 SECOND_THOUGHT_S = 2.0
 """Time to interrupt the deletion of a range under the name etcdctl, as in etcdctl 3.7."""

@@ -12,7 +12,8 @@ from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_BAD_CONNECTION, Cal
 from actcd.cli.client.kv import hexadecimal
 from actcd.cli.client.options import GLOBAL, client_of, lasting_client_of, print_options
 from actcd.cli.client.printing import print_response
-from actcd.cli.tools.commands import Command, Word, switch
+from actcd.cli.command import Command, Word
+from actcd.cli.option import switch
 from actcd.cli.tools.output import put_line
 from actcd.client.errors import LeaseNotFound
 from actcd.client.methods import METHODS
@@ -31,7 +32,7 @@ from actcd.waiting import wait_interruptibly
 
 if TYPE_CHECKING:
     from actcd.cli.client.printing import PrintOptions
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
 _UNPRINTED_MAX: Final = 1000
 """Renewals that wait while standard output is blocked.  Further ones are made, but not printed."""

@@ -11,7 +11,8 @@ from actcd.cli.client.kv import CONSISTENCY, hexadecimal
 from actcd.cli.client.options import GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.client.quoting import quote
-from actcd.cli.tools.commands import Command, Word, switch, text_option
+from actcd.cli.command import Command, Word
+from actcd.cli.option import switch, text_option
 from actcd.client.blocking.admin import NO_LEADER_ENDPOINT
 from actcd.client.methods import METHODS
 from actcd.proto import rpc_pb2
@@ -25,7 +26,7 @@ from actcd.proto.rpc_pb2 import (
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
 _MEMBER: Final = (Word("MEMBER_ID", "Member id in hexadecimal, from 'actcd member list'"),)
 _VERSION: Final = (Word("VERSION", "Target release, one below the cluster's, such as 3.6"),)

@@ -24,8 +24,9 @@ from actcd.cli.client.du_sources import DENIED, UNIMPLEMENTED
 from actcd.cli.client.endpoints import WHOLE_CLUSTER, each_endpoint
 from actcd.cli.client.errors import CommandError
 from actcd.cli.client.usage_output import FORMAT, SHARED, put_text
+from actcd.cli.command import BadArguments, Command
+from actcd.cli.option import choice_option, duration_option, number_option
 from actcd.cli.signals import interruptible
-from actcd.cli.tools.commands import BadArguments, Command, choice_option, duration_option, number_option
 from actcd.client.methods import methods_in
 from actcd.core.printable import printable
 from actcd.core.usage.load import DURATION_S_MAX, DURATION_S_MIN, ROWS_MAX
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from actcd.cli.client.connection import CommandClient
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
     Results = dict[str, TopResponse | str]
     """The latest response of each endpoint, or its error."""

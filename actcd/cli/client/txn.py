@@ -16,7 +16,9 @@ from actcd.cli.client.kv import DELETE, GET, PUT, delete_request, put_request, r
 from actcd.cli.client.options import GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.client.quoting import QuotingError, split, unquote
-from actcd.cli.tools.commands import BadArguments, Command, HelpWanted, read, switch
+from actcd.cli.command import BadArguments, Command
+from actcd.cli.option import switch
+from actcd.cli.parser import HelpWanted, read
 from actcd.cli.tools.output import put_line
 from actcd.client.methods import METHODS
 from actcd.inputs.files import read_lines
@@ -25,7 +27,7 @@ from actcd.proto.rpc_pb2 import Compare, RequestOp, TxnRequest
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
 
 _INTERACTIVE = replace(switch("interactive", "Print the name of each part before it is read"), short="i")
 _COMPARE: Final = re.compile(r'(\w+)\(\s*("(?:[^"\\]|\\.)*")\)\s*(\S+)\s+("(?:[^"\\]|\\.)*")')

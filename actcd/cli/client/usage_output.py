@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 from actcd.cli.client.options import GLOBAL, WRITE_OUT
-from actcd.cli.tools.commands import write_out
+from actcd.cli.option import write_out
 
 FORMAT = write_out("simple", "table", "json")
 SHARED = tuple(FORMAT if option is WRITE_OUT else option for option in GLOBAL)

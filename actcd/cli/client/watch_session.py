@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.errors import EXIT_INVALID_INPUT, CommandError, report
 from actcd.cli.client.quoting import QuotingError, split
-from actcd.cli.tools.commands import BadArguments, HelpWanted, read
+from actcd.cli.command import BadArguments
+from actcd.cli.parser import HelpWanted, read
 from actcd.cli.tools.output import put_line
 from actcd.inputs.files import read_lines
 
@@ -17,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.cli.client.watch import PrintedWatch
-    from actcd.cli.tools.commands import Command, Invocation
+    from actcd.cli.command import Command, Invocation
     from actcd.client.blocking.workers import Workers
 
 PROGRESS: Final = "progress"

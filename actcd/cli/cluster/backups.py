@@ -13,8 +13,9 @@ from actcd.archive.writing.takeover import predecessor_in
 from actcd.cli.archive.common import checked_url, described, filled_option, opened
 from actcd.cli.archive.points import is_foreign, owner_of
 from actcd.cli.archive.restore import STATE_FLAGS, chosen_state, save_state
+from actcd.cli.command import BadArguments
 from actcd.cli.data.recover import save_stopped, shortcomings
-from actcd.cli.tools.commands import BadArguments, switch
+from actcd.cli.option import switch
 from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import Progress
 from actcd.daemon.bootstrap.founding import find_predecessor
@@ -24,7 +25,7 @@ from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extens
 from actcd.inputs.paths import read_path, tilde_fault
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
     from actcd.config.schema import Config
     from actcd.core.seats.recovery import Predecessor
 

@@ -11,13 +11,8 @@ from actcd.cli.cluster.asking import ask_cluster, own_certificates
 from actcd.cli.cluster.repair import REPAIRS
 from actcd.cli.cluster.settings import SHARED, config_of
 from actcd.cli.cluster.showing import failing_extensions, status_json, status_text
-from actcd.cli.tools.commands import (
-    BadArguments,
-    Command,
-    duration_option,
-    text_option,
-    write_out,
-)
+from actcd.cli.command import BadArguments, Command
+from actcd.cli.option import duration_option, text_option, write_out
 from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import put_line, put_warnings
 from actcd.core.printable import printable
@@ -26,7 +21,7 @@ from actcd.core.seats.survey import names
 from actcd.daemon.reload import NOTICED_WITHIN_S, POLL_INTERVAL_S
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
     from actcd.config.schema import Config
     from actcd.core.seats.status import Status
 

@@ -5,10 +5,8 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from actcd.cli.tools.commands import (
-    BadArguments,
-    text_option,
-)
+from actcd.cli.command import BadArguments
+from actcd.cli.option import text_option
 from actcd.config.errors import ConfigError
 from actcd.config.flags import FlagValues
 from actcd.config.load import load
@@ -18,7 +16,7 @@ from actcd.daemon.process.system import THIS_MACHINE
 from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
     from actcd.config.schema import Config
 
 CONFIG_FILE = text_option(

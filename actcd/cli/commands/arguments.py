@@ -141,7 +141,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
 
 def _member_help() -> str:
     from actcd.cli.commands.declarations import member
-    from actcd.cli.tools.commands import help_of
+    from actcd.cli.help import help_of
 
     return help_of(member(), "actcd")
 
@@ -163,7 +163,7 @@ def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Re
 
 def _check_config_command(rest: Sequence[str], environ: Mapping[str, str], machine: SystemInfo) -> Command:
     from actcd.cli.commands.declarations import CHECK, STRICT
-    from actcd.cli.tools.commands import help_of
+    from actcd.cli.help import help_of
 
     paths: list[str] = []
     strict, arguments = "false", []

@@ -9,8 +9,11 @@ from __future__ import annotations
 from dataclasses import fields, replace
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from actcd.cli.command import BadArguments, Command, Word
+from actcd.cli.help import help_of
 from actcd.cli.names import CHECK_CONFIG
-from actcd.cli.tools.commands import BadArguments, BadFlag, Command, HelpWanted, Option, Word, help_of, read, switch
+from actcd.cli.option import Option, switch
+from actcd.cli.parser import BadFlag, HelpWanted, read
 from actcd.config.flags import CONFIG_FILE_FLAG, VERSION_FLAG
 from actcd.config.gateway import GatewayFlags
 from actcd.config.grpc_proxy import ProxyFlags

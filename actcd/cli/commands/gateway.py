@@ -12,11 +12,12 @@ import sys
 from random import SystemRandom
 from typing import TYPE_CHECKING, NoReturn
 
+from actcd.cli.command import BadArguments
 from actcd.cli.commands.declarations import GATEWAY, read_start
 from actcd.cli.image import health
+from actcd.cli.parser import HelpWanted
 from actcd.cli.signals import end_on
 from actcd.cli.standard_output import end_output
-from actcd.cli.tools.commands import BadArguments, HelpWanted
 from actcd.config.errors import message_line
 from actcd.config.gateway import ENDPOINTS_DEFAULT, GatewayFlags
 from actcd.config.schema import Logging

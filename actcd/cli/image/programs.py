@@ -67,7 +67,7 @@ def _tool_arguments(name: str, arguments: list[str]) -> list[str]:
             _finish(f"{name} version: {SERVER_VERSION}\nAPI version: {CLUSTER_VERSION.rpartition('.')[0]}")
         case "options" if name == "etcdctl":
             from actcd.cli.client.options import GLOBAL
-            from actcd.cli.tools.commands import option_lines
+            from actcd.cli.help import option_lines
 
             _finish("\n".join(option_lines("Flags of all client commands", GLOBAL)).lstrip())
         case "check" if name == "etcdctl":

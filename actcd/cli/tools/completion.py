@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.cli.tools.commands import Command, Word
+from actcd.cli.command import Command, Word
 from actcd.cli.tools.output import put_line
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from actcd.cli.tools.commands import Invocation, Option
+    from actcd.cli.command import Invocation
+    from actcd.cli.option import Option
 
 
 class Flag(NamedTuple):

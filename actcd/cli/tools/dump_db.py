@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import google_crc32c
 
+from actcd.cli.command import Command, Word
+from actcd.cli.option import number_option, switch, write_out
 from actcd.cli.tools.bucket_items import describe_item, raw
-from actcd.cli.tools.commands import Command, Word, number_option, switch, write_out
 from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, locate_store, lock_store, open_store
 from actcd.cli.tools.output import Progress, put_line, table
 from actcd.core.mvcc.key_encoding import Bucket
@@ -30,7 +31,7 @@ from actcd.storage.bbolt.reader import BoltFile, HashCheck
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
     from actcd.cli.tools.offline import Place
 
     Items = Callable[[bytes], Iterable[tuple[bytes, bytes]]]

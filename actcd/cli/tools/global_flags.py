@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from actcd.cli.client.options import GLOBAL
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Command
+    from actcd.cli.command import Command
 
 
 def with_global_flags(command: Command) -> Command:

@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING
 
 import google_crc32c
 
+from actcd.cli.command import Command, Word
 from actcd.cli.image.snapshot_folder import located
-from actcd.cli.tools.commands import Command, Word, number_option, write_out
+from actcd.cli.option import number_option, write_out
 from actcd.cli.tools.offline import LOCK_TIMEOUT, NotUsable, locate_store, lock_store, open_store
 from actcd.cli.tools.output import Progress, put_line, table
 from actcd.core.errors import EtcdError
@@ -20,7 +21,7 @@ from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
 from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
     from actcd.core.mvcc.view import View
 
 _REVISION = number_option("rev", "Revision of the hash; the latest if not given")

@@ -14,10 +14,11 @@ from typing import TYPE_CHECKING
 from google.protobuf.message import DecodeError
 from google.protobuf.unknown_fields import UnknownFieldSet
 
+from actcd.cli.command import BadArguments, Command
 from actcd.cli.data.convert import KEPT_BBOLT, to_actcd, to_etcd
 from actcd.cli.data.member_log import member_log
 from actcd.cli.data.store_size import put_size
-from actcd.cli.tools.commands import BadArguments, Command, Option, choice_option, switch, text_option
+from actcd.cli.option import Option, choice_option, switch, text_option
 from actcd.cli.tools.offline import (
     LOCK_TIMEOUT,
     UNUSED_FORMAT,
@@ -41,7 +42,7 @@ from actcd.inputs.kinds import Input
 from actcd.wal.errors import WalCorrupt
 
 if TYPE_CHECKING:
-    from actcd.cli.tools.commands import Invocation
+    from actcd.cli.command import Invocation
     from actcd.cli.tools.offline import Place
     from actcd.core.raft.messages import Entry
 

@@ -6,18 +6,20 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.cli.command import BadArguments
 from actcd.cli.data.restore import RestoreOptions
 from actcd.cli.data.store_size import put_size
 from actcd.cli.names import has_etcds_name
-from actcd.cli.tools.commands import BadArguments, number_option, switch, text_option
+from actcd.cli.option import number_option, switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.config.errors import BadValue
 from actcd.config.urls import parse_initial_cluster, parse_urls
 from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
+    from actcd.cli.command import Invocation
     from actcd.cli.data.restore import Restored
-    from actcd.cli.tools.commands import Invocation, Option
+    from actcd.cli.option import Option
 
 DEFAULT_NAME: Final = "default"
 DEFAULT_PEER_URLS: Final = "http://localhost:2380"

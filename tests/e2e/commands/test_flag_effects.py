@@ -21,9 +21,9 @@ from actcd.archive.timelines.retention import DAY_MS
 from actcd.cli.client import program
 from actcd.cli.client.options import GLOBAL, client_of
 from actcd.cli.names import is_for_client
+from actcd.cli.parser import read
 from actcd.cli.signals import interruptible
 from actcd.cli.tools import programs
-from actcd.cli.tools.commands import read
 from actcd.client import Client, Put
 from actcd.daemon.seats.folder import Ids, SeatFolder
 from actcd.net.ports import reserve_port

@@ -6,9 +6,10 @@ import subprocess
 import pytest
 
 from actcd.cli.client import program
+from actcd.cli.command import BadArguments
 from actcd.cli.image.programs import actcd_arguments
 from actcd.cli.names import is_for_client
-from actcd.cli.tools.commands import BadArguments, HelpWanted, read
+from actcd.cli.parser import HelpWanted, read
 from actcd.cli.tools.programs import TOOLS
 from tests.e2e import releases
 from tests.e2e.harness import etcd_tool

@@ -7,9 +7,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from actcd.cli.tools.commands import (
-        Command,
-    )
+    from actcd.cli.command import Command
 
 
 def walk(command: Command, path: str) -> Iterator[tuple[Command, list[str]]]:

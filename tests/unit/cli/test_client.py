@@ -16,8 +16,9 @@ from actcd.cli.client.options import CONNECTION, ENDPOINTS, GLOBAL, USER, WRITE_
 from actcd.cli.client.program import commands, split_command
 from actcd.cli.client.quoting import QuotingError, quote, split, unquote
 from actcd.cli.client.txn import parse_compare, parse_request
+from actcd.cli.command import BadArguments, Invocation
 from actcd.cli.names import ALSO_OF_MEMBERS, GLOBAL_FLAGS, GLOBAL_SWITCHES, MODULES, TOOL_NAMES, is_for_client
-from actcd.cli.tools.commands import BadArguments, HelpWanted, Invocation, read
+from actcd.cli.parser import HelpWanted, read
 from actcd.config.flags import FLAG_NAMES
 from actcd.proto.rpc_pb2 import Compare, PutRequest, RequestOp
 from tests.unit.cli.command_tree import walk

@@ -6,7 +6,7 @@ import pytest
 
 from actcd.cli.cluster.backups import check_archive_folder
 from actcd.cli.cluster.repair import REPAIRS, _undoing
-from actcd.cli.tools.commands import read
+from actcd.cli.parser import read
 from actcd.cli.tools.offline import NotUsable
 
 

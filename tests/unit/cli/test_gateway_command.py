@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 import pytest
 import structlog
 
+from actcd.cli.command import BadArguments
 from actcd.cli.commands.declarations import GATEWAY, read_start
 from actcd.cli.commands.gateway import (
     GatewayError,
@@ -20,7 +21,6 @@ from actcd.cli.commands.gateway import (
     refuse_itself,
     run,
 )
-from actcd.cli.tools.commands import BadArguments
 from actcd.config.gateway import GatewayFlags
 from actcd.net.dns_srv import LookupFailed, Srv
 

@@ -5,7 +5,7 @@ import pytest
 from actcd.cli.client.options import ENDPOINTS, WRITE_OUT, from_variables
 from actcd.cli.client.program import load
 from actcd.cli.names import command_first, is_for_client
-from actcd.cli.tools.commands import BadFlag, read
+from actcd.cli.parser import BadFlag, read
 from actcd.cli.tools.programs import TOOLS
 
 FLAGS = "--endpoints https://a:2379 --cacert=missing.pem --user root --command-timeout 60s -d a.test --debug"

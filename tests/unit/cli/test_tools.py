@@ -10,22 +10,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from actcd.cli.command import BadArguments, Command, Invocation, Word
 from actcd.cli.data.convert import KEPT_BBOLT
 from actcd.cli.names import TOOL_NAMES
+from actcd.cli.option import choice_option, duration_option, number_option, switch, text_option
+from actcd.cli.parser import HelpWanted, read
 from actcd.cli.tools import programs
-from actcd.cli.tools.commands import (
-    BadArguments,
-    Command,
-    HelpWanted,
-    Invocation,
-    Word,
-    choice_option,
-    duration_option,
-    number_option,
-    read,
-    switch,
-    text_option,
-)
 from actcd.cli.tools.output import QUIET_S, Progress, progress_line, table
 from actcd.cli.tools.programs import EXIT_BAD_ARGUMENTS, EXIT_FAILED, TOOLS
 from actcd.config.schema import DECLARED

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from actcd.cli.client.program import split_command
+from actcd.cli.command import BadArguments
 from actcd.cli.commands.arguments import (
     Refused,
     RunOldProxy,
@@ -22,7 +23,6 @@ from actcd.cli.commands.arguments import (
     parse,
 )
 from actcd.cli.commands.overview import GROUPS
-from actcd.cli.tools.commands import BadArguments
 from actcd.cli.tools.programs import program
 from actcd.config.file import REPEATED_KEY
 from actcd.config.load import SystemInfo

@@ -10,7 +10,8 @@ from typing import NamedTuple, get_type_hints
 
 import actcd.extensions
 from actcd.actors.extensions.options import declared_kinds
-from actcd.cli.tools.commands import BadArguments, read
+from actcd.cli.command import BadArguments
+from actcd.cli.parser import read
 from actcd.cli.tools.programs import program
 from actcd.config.errors import ConfigError
 from actcd.config.flags import read_flags
