@@ -1,4 +1,4 @@
-"""Flags of ``actcd gateway start``, which is in cli/commands/gateway.py."""
+"""Flags of ``actcd gateway start``, which is in cli/serve/gateway.py."""
 
 from __future__ import annotations
 

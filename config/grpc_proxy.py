@@ -1,6 +1,6 @@
 """Flags of ``actcd grpc-proxy start``, and etcd's rules for them.
 
-The program itself is in cli/commands/grpc_proxy.py.
+The program itself is in cli/serve/grpc_proxy.py.
 """
 
 from __future__ import annotations

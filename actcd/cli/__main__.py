@@ -38,7 +38,7 @@ def main() -> NoReturn:
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper) and stream.encoding.lower() != "utf-8":
             stream.reconfigure(errors="backslashreplace")  # accented names, where the locale is ASCII
-    from actcd.cli.commands.main import main as run  # after the collector is disabled
+    from actcd.cli.serve.main import main as run  # after the collector is disabled
 
     run()
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from actcd.net.rpc import Routes
 from actcd.services.http.access_control import ListenerRole
-from actcd.services.http.client import ClientHttp
+from actcd.services.http.client_listener import ClientHttp
 from actcd.services.interceptors.grpc_metrics import samples as grpc_samples
 from actcd.services.interceptors.latency import HandlingTimes, MaintenanceTimes
 from actcd.services.interceptors.tracing import tracing_interceptor

@@ -11,7 +11,7 @@ import actcd.daemon.process.run  # first, for the compiled modules
 import actcd.cli.archive
 import actcd.cli.cert.folder
 import actcd.cli.client.program
-import actcd.cli.commands.main
+import actcd.cli.serve.main
 import actcd.cli.tools.programs
 import actcd.daemon.seats.process  # noqa: F401 - the forks need not import these
 from actcd.archive.timelines import upkeep

@@ -25,8 +25,8 @@ SERVER: Final = multiprocessing.get_context("forkserver")
 SERVER.set_forkserver_preload(
     [
         "actcd.daemon.process.run",
-        "actcd.cli.commands.main",
-        "actcd.cli.commands.grpc_proxy",
+        "actcd.cli.serve.main",
+        "actcd.cli.serve.grpc_proxy",
         "actcd.cli.tools.programs",
         __name__,
     ]

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from actcd.cli.commands.arguments import Refused, parse
+from actcd.cli.serve.arguments import Refused, parse
 from actcd.config.load import SystemInfo
 
 ETCD = Path(sys.executable).with_name("etcd")

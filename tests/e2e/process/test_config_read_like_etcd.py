@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from actcd.cli.commands.arguments import Refused, parse
+from actcd.cli.serve.arguments import Refused, parse
 from actcd.config.effective import effective_config
 from actcd.config.load import SystemInfo
 from tests.e2e.config_table import FILES, FLAGS, REFUSED

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from actcd.cli.commands import gateway, grpc_proxy
+from actcd.cli.serve import gateway, grpc_proxy
 from actcd.config.urls import parse_urls
 from actcd.daemon.listeners.sockets import listen
 from actcd.net.lingering_close import peer_name

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import dns.resolver
 import pytest
 
-from actcd.cli.commands import gateway, grpc_proxy, v2_proxy
+from actcd.cli.serve import gateway, grpc_proxy, v2_proxy
 from actcd.config.gateway import GatewayFlags
 from actcd.config.grpc_proxy import ProxyFlags
 from actcd.daemon.process.pprof import PROFILES

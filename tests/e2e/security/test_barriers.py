@@ -12,8 +12,8 @@ import pytest
 import structlog
 
 from actcd import Client
-from actcd.cli.commands import grpc_proxy, v2_proxy
-from actcd.cli.commands.declarations import GRPC_PROXY, read_start
+from actcd.cli.serve import grpc_proxy, v2_proxy
+from actcd.cli.serve.declarations import GRPC_PROXY, read_start
 from actcd.config.grpc_proxy import ProxyFlags
 from actcd.daemon.bootstrap.discovery import find_peers
 from actcd.daemon.discovery.cancellation import StopToken

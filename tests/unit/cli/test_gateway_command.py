@@ -14,8 +14,8 @@ import pytest
 import structlog
 
 from actcd.cli.command import BadArguments
-from actcd.cli.commands.declarations import GATEWAY, read_start
-from actcd.cli.commands.gateway import (
+from actcd.cli.serve.declarations import GATEWAY, read_start
+from actcd.cli.serve.gateway import (
     GatewayError,
     chosen_endpoints,
     refuse_itself,

@@ -14,8 +14,8 @@ import pytest
 import structlog
 
 from actcd.cli.client import program
-from actcd.cli.commands.arguments import RunTool, parse
 from actcd.cli.data.new_directory import NewDirectory
+from actcd.cli.serve.arguments import RunTool, parse
 from actcd.cli.tools import programs
 from actcd.cli.tools.programs import EXIT_BAD_ARGUMENTS, EXIT_FAILED
 from actcd.cli.tools.snapshot import SNAPSHOT, format_status

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from actcd.cli.commands.arguments import CheckConfig, Report, check_config, parse
+from actcd.cli.serve.arguments import CheckConfig, Report, check_config, parse
 from actcd.config.errors import ConfigError
 from actcd.config.flags import read_flags
 from actcd.config.load import SystemInfo, load

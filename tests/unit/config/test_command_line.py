@@ -12,7 +12,7 @@ import pytest
 
 from actcd.cli.client.program import split_command
 from actcd.cli.command import BadArguments
-from actcd.cli.commands.arguments import (
+from actcd.cli.serve.arguments import (
     Refused,
     RunOldProxy,
     RunServer,
@@ -22,7 +22,7 @@ from actcd.cli.commands.arguments import (
     check_config,
     parse,
 )
-from actcd.cli.commands.overview import GROUPS
+from actcd.cli.serve.overview import GROUPS
 from actcd.cli.tools.programs import program
 from actcd.config.file import REPEATED_KEY
 from actcd.config.load import SystemInfo
@@ -34,7 +34,7 @@ from tests.unit.config.refusals import checked
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from actcd.cli.commands.arguments import Report
+    from actcd.cli.serve.arguments import Report
 
 MACHINE = SystemInfo(read_bytes=lambda _path: b"", default_host=lambda: None)
 

@@ -6,7 +6,7 @@ from base64 import b64encode
 
 import pytest
 
-from actcd.cli.commands.arguments import Refused, RunServer, parse
+from actcd.cli.serve.arguments import Refused, RunServer, parse
 from actcd.cli.tools.programs import TOOLS, run
 from actcd.config.effective import effective_config
 from actcd.config.schema import DECLARED, Logging

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from actcd.cli.commands.arguments import Refused, RunOldProxy, RunServer, parse
+from actcd.cli.serve.arguments import Refused, RunOldProxy, RunServer, parse
 from actcd.config.load import SystemInfo
 from actcd.config.protections import Request
 from actcd.config.schema import DECLARED, NO_PASSWORD_FILE

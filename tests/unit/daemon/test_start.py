@@ -72,7 +72,7 @@ def test_memory_is_locked_or_the_error_is_reported() -> None:
 def test_a_member_loads_no_unnecessary_library() -> None:
     """Imports take most of the start, and of the memory. A plain member needs no keys, and no other engine."""
     code = (
-        "import sys, actcd.cli.commands.main, actcd.daemon.process.run\n"
+        "import sys, actcd.cli.serve.main, actcd.daemon.process.run\n"
         "with actcd.Node(): print(*{name.partition('.')[0] for name in sys.modules})"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)

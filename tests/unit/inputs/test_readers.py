@@ -15,9 +15,9 @@ import yaml
 
 from actcd.cli.client.program import run as run_client
 from actcd.cli.command import BadArguments
-from actcd.cli.commands.arguments import parse
-from actcd.cli.commands.declarations import GRPC_PROXY, read_start
 from actcd.cli.parser import read
+from actcd.cli.serve.arguments import parse
+from actcd.cli.serve.declarations import GRPC_PROXY, read_start
 from actcd.cli.tools.programs import TOOLS, program
 from actcd.cli.tools.programs import run as run_tool
 from actcd.config.extensions import ExtensionEntry

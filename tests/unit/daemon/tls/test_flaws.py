@@ -8,7 +8,7 @@ import structlog
 from cryptography.hazmat.primitives import hashes
 from structlog.testing import LogCapture
 
-from actcd.cli.commands.check_config import findings
+from actcd.cli.serve.check_config import findings
 from actcd.config.flags import FlagValues
 from actcd.config.load import load_file
 from actcd.daemon.preflight import start_faults

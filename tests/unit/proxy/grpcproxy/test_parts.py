@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from actcd.cli.command import BadArguments
-from actcd.cli.commands.declarations import GRPC_PROXY, read_start
-from actcd.cli.commands.grpc_proxy import upstream_tls_files
+from actcd.cli.serve.declarations import GRPC_PROXY, read_start
+from actcd.cli.serve.grpc_proxy import upstream_tls_files
 from actcd.config.grpc_proxy import ProxyFlags
 from actcd.net.rpc import OK, Call, Code, Status
 from actcd.proto.election_pb2 import CampaignRequest, LeaderKey, ProclaimRequest, ResignRequest

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from actcd.net.rpc import HttpRequest, Routes, Status
 from actcd.services.http.access_control import HttpOptions
-from actcd.services.http.client import ClientHttp
+from actcd.services.http.client_listener import ClientHttp
 from tests.support.fake_node import FakeNode
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from actcd.cli.commands.grpc_proxy import RECEIVE_BYTES_MAX, ProxyListener, ProxyPlan, ProxyStartError, run_plan
+from actcd.cli.serve.grpc_proxy import RECEIVE_BYTES_MAX, ProxyListener, ProxyPlan, ProxyStartError, run_plan
 from actcd.config.tls import peers_side
 from actcd.core.secret import without_secrets
 from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError, find_peers

@@ -13,9 +13,9 @@ from random import SystemRandom
 from typing import TYPE_CHECKING, NoReturn
 
 from actcd.cli.command import BadArguments
-from actcd.cli.commands.declarations import GATEWAY, read_start
 from actcd.cli.image import health
 from actcd.cli.parser import HelpWanted
+from actcd.cli.serve.declarations import GATEWAY, read_start
 from actcd.cli.signals import end_on
 from actcd.cli.standard_output import end_output
 from actcd.config.errors import message_line

@@ -116,7 +116,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         return Refused(EXIT_REFUSED, (hint,))
     flags = read_flags(arguments)
     if flags.help_wanted:
-        from actcd.cli.commands.overview import OVERVIEW
+        from actcd.cli.serve.overview import OVERVIEW
 
         return ShowHelp(f"{OVERVIEW}\n\n{_member_help()}", OVERVIEW)
     if not flags.faults and SWITCH.from_text(flags.by_name.get(VERSION_FLAG, "false")):
@@ -140,15 +140,15 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
 
 
 def _member_help() -> str:
-    from actcd.cli.commands.declarations import member
     from actcd.cli.help import help_of
+    from actcd.cli.serve.declarations import member
 
     return help_of(member(), "actcd")
 
 
 def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Report:
     """Return the findings. Changes no file."""
-    from actcd.cli.commands.check_config import findings  # only needed by this command
+    from actcd.cli.serve.check_config import findings  # only needed by this command
 
     found = [
         ("error" if command.strict and level == "warning" else level, text)
@@ -162,8 +162,8 @@ def check_config(command: CheckConfig, machine: SystemInfo = THIS_MACHINE) -> Re
 
 
 def _check_config_command(rest: Sequence[str], environ: Mapping[str, str], machine: SystemInfo) -> Command:
-    from actcd.cli.commands.declarations import CHECK, STRICT
     from actcd.cli.help import help_of
+    from actcd.cli.serve.declarations import CHECK, STRICT
 
     paths: list[str] = []
     strict, arguments = "false", []

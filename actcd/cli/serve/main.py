@@ -15,7 +15,7 @@ from io import TextIOWrapper
 from pathlib import PurePath
 from typing import TYPE_CHECKING, NoReturn
 
-from actcd.cli.commands.arguments import (
+from actcd.cli.serve.arguments import (
     CheckConfig,
     Refused,
     RunOldProxy,
@@ -37,7 +37,7 @@ from actcd.release import COMMIT, VERSION
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.cli.commands.arguments import Command
+    from actcd.cli.serve.arguments import Command
 
 EXIT_WAIT_S = 1.0
 """Time for check-config's orderly exit, which waits for any thread that an extension has started at its import."""
@@ -75,11 +75,11 @@ def action(command: Command) -> Callable[[], int]:
         case CheckConfig():
             return partial(_check, command)
         case RunTool(name="gateway"):
-            from actcd.cli.commands.gateway import run as run_gateway
+            from actcd.cli.serve.gateway import run as run_gateway
 
             return partial(run_gateway, command.arguments)
         case RunTool(name="grpc-proxy"):
-            from actcd.cli.commands.grpc_proxy import run as run_grpc_proxy
+            from actcd.cli.serve.grpc_proxy import run as run_grpc_proxy
 
             return partial(run_grpc_proxy, command.arguments)
         case RunTool():
@@ -87,7 +87,7 @@ def action(command: Command) -> Callable[[], int]:
 
             return partial(programs.run, programs.TOOLS[command.name], command.arguments)
         case RunOldProxy():
-            from actcd.cli.commands.v2_proxy import run as run_old_proxy
+            from actcd.cli.serve.v2_proxy import run as run_old_proxy
 
             return _in_image(partial(run_old_proxy, command.config, command.notes), command)
         case Refused():

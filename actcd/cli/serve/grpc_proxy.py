@@ -18,9 +18,9 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.actors.messages.serve import Drain, StartServing
 from actcd.actors.metrics import MetricsActor
 from actcd.cli.command import BadArguments
-from actcd.cli.commands.declarations import GRPC_PROXY, read_start
 from actcd.cli.image import health, volume
 from actcd.cli.parser import HelpWanted
+from actcd.cli.serve.declarations import GRPC_PROXY, read_start
 from actcd.cli.standard_output import end_output
 from actcd.config.errors import message_line
 from actcd.config.grpc_proxy import ProxyFlags
