@@ -39,7 +39,7 @@ class Watched(NamedTuple):
     in_fragments: bool = False
 
 
-class Cursor:
+class WatchCursor:
     """The position of one watch in the store's history."""
 
     def __init__(self, watched: Watched, next_revision: int = 0) -> None:

@@ -158,7 +158,7 @@ _NOT_DONE: Final = frozenset(
 )
 """Errors of requests that had no effect, and that another member may accept."""
 _ROLES_CHANGED: Final = frozenset(("revision of auth store is old", "auth: revision in header is old"))
-"""Users or roles have changed since the login, or during the request.  The second text is that of older releases."""
+"""Users or roles have changed since the login, or during the request.  The second text is that of older etcds."""
 _TOKEN_IS_OLD: Final = _ROLES_CHANGED | {"invalid auth token", "user name is empty"}
 _MAY_PASS: Final = frozenset((1, 4, 13, 14))
 """CANCELLED, DEADLINE_EXCEEDED, INTERNAL, UNAVAILABLE: failures of the server, or of a proxy in front of it."""

@@ -20,7 +20,7 @@ from typing import Annotated, final
 
 from actcd.extension import ExtensionActor, ObservedCalls
 from actcd.extensions.audit_record import is_wanted, record
-from actcd.extensions.rotating_file import RotatedFile
+from actcd.extensions.rotating_file import AuditLogFile
 from actcd.inputs.kinds import Input
 
 MIB = 1 << 20
@@ -63,7 +63,7 @@ class AuditActor(ExtensionActor):
 
     def setup(self) -> None:
         options: AuditOptions = self.node.options
-        self._file = RotatedFile(Path(options.path), options.max_size_mib * MIB, options.max_files)
+        self._file = AuditLogFile(Path(options.path), options.max_size_mib * MIB, options.max_files)
         self._reads = options.reads
 
     def handle(self, message: object) -> None:

@@ -25,7 +25,7 @@ BLOCK_BYTES: Final = 16 << 10
 """Size of the rows that are copied at a time, and later read for a single one of them."""
 
 
-class Cursor:
+class SnapshotCursor:
     """The iterator of one snapshot."""
 
     __slots__ = ("__weakref__", "copy", "moving", "rows", "writes_count")
@@ -69,13 +69,13 @@ class Cursors:
     def __init__(self, folder: Path, gate: Gate) -> None:
         self._folder = folder
         self._gate = gate
-        self._open: WeakValueDictionary[int, Cursor] = WeakValueDictionary()
+        self._open: WeakValueDictionary[int, SnapshotCursor] = WeakValueDictionary()
         self._copying = Lock()
         """Lets one thread at a time copy a block."""
 
-    def add(self, rows: Any, writes_count: int) -> Cursor:
+    def add(self, rows: Any, writes_count: int) -> SnapshotCursor:
         """Return a cursor for the iterator *rows*. Call it on the thread that reopens the database."""
-        cursor = Cursor(rows, writes_count)
+        cursor = SnapshotCursor(rows, writes_count)
         self._open[id(cursor)] = cursor
         return cursor
 
@@ -101,5 +101,5 @@ class Cursors:
             if cursor.rows is not cursor.copy:
                 cursor.rows = iterator()
 
-    def _each(self) -> Iterator[Cursor]:
+    def _each(self) -> Iterator[SnapshotCursor]:
         return filter(None, [reference() for reference in self._open.valuerefs()])

@@ -9,7 +9,7 @@ DIGITS: Final = 20
 """The width of each field in a stored cursor."""
 
 
-class Cursor(NamedTuple):
+class StoredPosition(NamedTuple):
     revision: int
     cluster_id: int
     history_id: int
@@ -19,18 +19,18 @@ class Cursor(NamedTuple):
         return "".join(f"{number:0{DIGITS}}" for number in self)
 
 
-class Origin(NamedTuple):
+class StoreOrigin(NamedTuple):
     """Identifies a store. The id is not enough: a restore with the same names and URLs gives the same one."""
 
     cluster_id: int = 0
     inherited_revision: int = 0
     """Revisions up to this one came from a backup, or from the cluster that `force-new-cluster` has given up."""
 
-    def cursor_in(self, value: bytes, mod_revision: int) -> Cursor | None:
+    def cursor_in(self, value: bytes, mod_revision: int) -> StoredPosition | None:
         """Return the cursor; None if another store wrote it, whose later changes may have been delivered."""
         if not value.isdigit() or mod_revision <= self.inherited_revision:
             return None
-        cursor = Cursor(*(int(value[start : start + DIGITS] or 0) for start in range(0, 3 * DIGITS, DIGITS)))
+        cursor = StoredPosition(*(int(value[start : start + DIGITS] or 0) for start in range(0, 3 * DIGITS, DIGITS)))
         return cursor if cursor.cluster_id in {0, self.cluster_id} and cursor.revision < mod_revision else None
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from actcd.actors.extensions.cursors import Origin
+from actcd.actors.extensions.cursors import StoreOrigin
 from actcd.actors.extensions.directory import Directory
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ class ExtensionInfo:
     """An instance of the extension's Options."""
     member_id: MemberId
     member_name: str
-    origin: Origin = field(default_factory=Origin, kw_only=True)
+    origin: StoreOrigin = field(default_factory=StoreOrigin, kw_only=True)
     random: Random = field(default_factory=Random, kw_only=True)
     directory: Directory = field(default_factory=Directory, kw_only=True)
     logger: structlog.stdlib.BoundLogger

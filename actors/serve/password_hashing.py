@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import Canceled, TooManyRequests
-from actcd.core.usage.load import Origin
+from actcd.core.usage.load import RequestOrigin
 from actcd.services.interceptors.auth import refuse
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ class PasswordHashing:
             return
         hasher = self._hashers[self._waiting_count % len(self._hashers)]
         self._waiting_count += 1
-        origin = Origin("", call.peer, call.method.rpartition("/")[2], None)
+        origin = RequestOrigin("", call.peer, call.method.rpartition("/")[2], None)
         spent_s: list[float] = []
 
         def release() -> None:

@@ -15,7 +15,7 @@ from actcd.actors.messages.usage import (
     WatchWork,
 )
 from actcd.core.usage.disk_usage import NAME_BYTES_MAX
-from actcd.core.usage.load import ROWS_MAX, Origin
+from actcd.core.usage.load import ROWS_MAX, RequestOrigin
 from actcd.services.interceptors.auth import certified_name
 
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ class ListenerUsage:
         self._prefixes = prefixes
         self._watches = watches
         self._has_rates = has_rates
-        self._replaying: dict[StreamId, Origin] = {}
+        self._replaying: dict[StreamId, RequestOrigin] = {}
         """Streams that have read the history since the last report. Their watchers may end before the next one."""
 
     def measure(self, duration_s: float, then: Callable[[bytes | EtcdError], None]) -> None:
@@ -111,5 +111,5 @@ class ListenerUsage:
         )
 
 
-def _origin(watcher: StreamBacklog | WatchWork, stream: Stream) -> Origin:
-    return Origin(watcher.user or certified_name(stream) or "", stream.peer, "Watch", watcher.key)
+def _origin(watcher: StreamBacklog | WatchWork, stream: Stream) -> RequestOrigin:
+    return RequestOrigin(watcher.user or certified_name(stream) or "", stream.peer, "Watch", watcher.key)

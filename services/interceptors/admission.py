@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.core.apply.fast_path import parse_get
 from actcd.core.errors import TooManyRequests
 from actcd.core.usage.disk_usage import NAME_BYTES_MAX
-from actcd.core.usage.load import Origin, Sampler
+from actcd.core.usage.load import RequestOrigin, Sampler
 from actcd.core.usage.rates import DELAY_S_MAX, Rate, Rates
 from actcd.net.rpc import Code, Status
 from actcd.services.interceptors.auth import certified_name
@@ -124,12 +124,12 @@ class Admission:
                     is_asked = True
                     self.with_user(context, users.append)
                 if users:
-                    self.charge(Origin(users[0], context.peer, method, key[:NAME_BYTES_MAX] or None), spent_s)
+                    self.charge(RequestOrigin(users[0], context.peer, method, key[:NAME_BYTES_MAX] or None), spent_s)
             if response is not None:
                 return response
             yield
 
-    def charge(self, origin: Origin, processor_s: float) -> None:
+    def charge(self, origin: RequestOrigin, processor_s: float) -> None:
         if self.is_measuring:
             self.meter.load.add(origin, 0, 0.0, 0, 0, processor_s)
 
@@ -181,7 +181,7 @@ class Entrance:
             self._admission.with_user(stream, partial(self._count, stream.peer, None, weight, size_bytes))
 
     def _count(self, peer: str, key: bytes | None, weight: int, size_bytes: int, user: str) -> None:
-        self._admission.meter.load.add(Origin(user, peer, self._name, key), weight, 0.0, weight * size_bytes, 0)
+        self._admission.meter.load.add(RequestOrigin(user, peer, self._name, key), weight, 0.0, weight * size_bytes, 0)
 
     def _admit(self, method: UnaryMethod, call: Call, payload: bytes, weight: int, user: str) -> None:
         admission = self._admission
@@ -231,7 +231,7 @@ class Entrance:
             key, written = keys_of(self._name, payload)
             for each, size_bytes in written:
                 meter.load.add_write(each, weight, size_bytes)
-            metered.measure(Origin(user, call.peer, self._name, key), weight, len(payload))
+            metered.measure(RequestOrigin(user, call.peer, self._name, key), weight, len(payload))
             if self._name in WAITING_METHODS:
                 metered.end(0)
         method(metered if weight or rates else call, payload)

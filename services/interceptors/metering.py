@@ -13,7 +13,7 @@ from actcd.services.interceptors.auth import CallWrapper
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from actcd.core.usage.load import LoadRow, Origin
+    from actcd.core.usage.load import LoadRow, RequestOrigin
     from actcd.core.usage.rates import Rate
     from actcd.net.rpc import Call, Status, Stream, StreamHandler, StreamMethod, UnaryMethod
 
@@ -67,7 +67,7 @@ class MeteredCall(CallWrapper):
         self.is_being_applied = False
         """Whether the call is a large write that is being applied. Its elapsed time then counts as processor time."""
 
-    def measure(self, origin: Origin, weight: int, received_bytes: int) -> None:
+    def measure(self, origin: RequestOrigin, weight: int, received_bytes: int) -> None:
         """Count this call *weight* times."""
         self._origin = origin
         self._weight = self._new_count = weight

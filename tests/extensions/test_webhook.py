@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from actcd.actors.extensions.cursors import Cursor, Origin
+from actcd.actors.extensions.cursors import StoredPosition, StoreOrigin
 from actcd.client import Event
 from actcd.extensions import webhook_times
 from actcd.extensions.webhook_connection import retry_after_s
@@ -56,16 +56,16 @@ def test_retry_after(header, wait_s):
 
 
 def test_a_cursor_counts_only_in_the_store_that_wrote_it():
-    cursor = Cursor(10, 77, 2**64 - 1)
+    cursor = StoredPosition(10, 77, 2**64 - 1)
     value = cursor.encode().encode()
-    origins = (Origin(77), Origin(77, 10), Origin(77, 11), Origin(78))
+    origins = (StoreOrigin(77), StoreOrigin(77, 10), StoreOrigin(77, 11), StoreOrigin(78))
     assert [origin.cursor_in(value, 11) for origin in origins] == [cursor, cursor, None, None]
 
 
 def test_the_last_release_and_this_one_read_each_others_cursors():
-    value = Cursor(10, 77, 5).encode()
+    value = StoredPosition(10, 77, 5).encode()
     assert (value.isdigit(), int(value[:20])) == (True, 10)
-    assert Origin(77).cursor_in(b"10", 11) == Cursor(10, 0, 0)
+    assert StoreOrigin(77).cursor_in(b"10", 11) == StoredPosition(10, 0, 0)
 
 
 def test_the_time_of_the_oldest_undelivered_revision_stays_while_samples_are_dropped(monkeypatch):

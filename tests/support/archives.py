@@ -10,7 +10,7 @@ from actcd.archive.format.catalog import BASE, CHANGES, Entry
 from actcd.archive.format.layout import Checkpoint, Lease, Position, Stamp
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.archive.timelines.identity import ensure_archive
-from actcd.archive.timelines.origin import Origin, origin_path
+from actcd.archive.timelines.origin import TimelineOrigin, origin_path
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import Bucket, record_revision
 from actcd.core.mvcc.store import Store
@@ -45,7 +45,7 @@ class Source:
     def begin(self, time_ms, *, is_restored, ended_ms=0):
         """Store the origin. All earlier timelines have ended by then, or at *ended_ms*."""
         ends = dict.fromkeys(range(1, self.timeline), ended_ms or time_ms)
-        origin = Origin(time_ms, Position(4, 1), ends, 1, is_restored)
+        origin = TimelineOrigin(time_ms, Position(4, 1), ends, 1, is_restored)
         self.objects.put(origin_path(self.timeline), origin.encode())
         return self
 

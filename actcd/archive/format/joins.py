@@ -22,7 +22,7 @@ def agree(earlier: Segment, later: Segment) -> bool:
     """Return whether *later*, which follows or overlaps *earlier*, has the same history at the end of *earlier*."""
     end = earlier.last_revision
     theirs = later.digests(max(end - WINDOW, later.compact_revision) + 1, end)
-    # During an upgrade, a writer from before 0.1.0 writes and merges the same revisions, without a chain.
+    # An archive may have the same revisions again without a chain, from a writer before 0.1.0.
     is_exempt = _is_of_first_release(later) or (_is_of_first_release(earlier) and end in theirs)
     if earlier.stamp.chain != later.stamp.chain and not is_exempt:
         return False

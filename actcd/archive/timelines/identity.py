@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from actcd.archive.timelines.lineage import Line
 
 
-class Refused(ArchiveError):
+class UnusableArchive(ArchiveError):
     """The archive cannot be used for this cluster, or not by this version. Repeating the attempt does not help."""
 
 
@@ -45,15 +45,15 @@ class Identity(NamedTuple):
 
 
 def read_identity(objects: Objects) -> Identity:
-    """Return the identity of an archive. Raises NoSuchObject if there is none, and Refused for a newer format."""
+    """Return the identity of an archive. Raises NoSuchObject without one, and UnusableArchive for a newer format."""
     data = read_descriptor(objects, IDENTITY)
     try:
         found = json.loads(data)
         identity = Identity(int(found["format"]), f"{int(found['cluster_id'], 16):x}", str(found["created"]))
     except (KeyError, TypeError, ValueError) as error:
-        raise Refused(f"{objects.url}: {IDENTITY} is damaged or not that of an archive: {error!r}") from error
+        raise UnusableArchive(f"{objects.url}: {IDENTITY} is damaged or not that of an archive: {error!r}") from error
     if identity.format > FORMAT:
-        raise Refused(
+        raise UnusableArchive(
             f"{objects.url} has format {identity.format}, and this actcd supports up to {FORMAT}: use a newer version"
         )
     return identity
@@ -62,7 +62,7 @@ def read_identity(objects: Objects) -> Identity:
 def ensure_archive(objects: Objects, cluster_id: int, created: str, *, may_create: bool = True) -> bool:
     """Create an archive for this cluster unless there is one. Return whether it is new.
 
-    Raises Refused if it belongs to an unrelated cluster. Unless it *may_create* one, NoSuchObject is raised.
+    Raises UnusableArchive if it belongs to an unrelated cluster. Unless it *may_create* one, NoSuchObject is raised.
     """
     new = Identity(FORMAT, f"{cluster_id:x}", created)
     try:
@@ -77,7 +77,7 @@ def ensure_archive(objects: Objects, cluster_id: int, created: str, *, may_creat
         else:
             return True
     if not are_related(found.owner_id, cluster_id):
-        raise Refused(
+        raise UnusableArchive(
             f"{objects.url} is the archive of cluster {found.cluster_id}, and this is cluster {new.cluster_id}: choose "
             "another folder or prefix for it, or run `actcd archive adopt` if it has taken the place of that cluster. "
             "Nothing was changed"

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from actcd.archive.format.catalog import NotCovered
 from actcd.archive.moments import show_moment
 from actcd.archive.timelines.claims import Claims
-from actcd.archive.timelines.origin import Origin, read_origin
+from actcd.archive.timelines.origin import TimelineOrigin, read_origin
 from actcd.archive.timelines.writer_lock import Claim, read_claim
 from actcd.core.sizes import human_size
 
@@ -33,7 +33,7 @@ class Line:
         self._earlier = tuple(earlier)
 
     @cached_property
-    def origin(self) -> Origin | None:
+    def origin(self) -> TimelineOrigin | None:
         """Its beginning, if that is stored."""
         return read_origin(self._objects, self.number)
 

@@ -17,12 +17,12 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import ObjectExists, ObjectsError
-from actcd.archive.timelines.claims import LOCK, STALE_S, Claim, Claims, Progress, read_claim
+from actcd.archive.timelines.claims import LOCK, STALE_S, Claim, Claims, WriterProgress, read_claim
 
 if TYPE_CHECKING:
     from actcd.archive.buckets.objects import Objects
 
-__all__ = ["LOCK", "RENEW_S", "RENEW_S_MAX", "STALE_S", "Claim", "Progress", "WriterLock", "read_claim"]
+__all__ = ["LOCK", "RENEW_S", "RENEW_S_MAX", "STALE_S", "Claim", "WriterLock", "WriterProgress", "read_claim"]
 
 RENEW_S: Final = 5.0
 RENEW_S_MAX: Final = 120.0
@@ -87,12 +87,12 @@ class WriterLock:
     def take(self, now_s: float) -> bool:
         """Take the lock after `is_free`. Return False if another writer was faster."""
         try:
-            self._write(now_s, Progress())
+            self._write(now_s, WriterProgress())
         except ObjectExists:
             return False
         return True
 
-    def keep(self, now_s: float, progress: Progress) -> bool:
+    def keep(self, now_s: float, progress: WriterProgress) -> bool:
         """Renew the lock unless a segment has done so. Return False if another writer has taken it."""
         if not self._is_own():
             # With a slow bucket, writers would otherwise keep displacing each other.
@@ -105,7 +105,7 @@ class WriterLock:
                 self._write(now_s, progress)
         return True
 
-    def release(self, now_s: float, progress: Progress) -> None:
+    def release(self, now_s: float, progress: WriterProgress) -> None:
         """Let the next writer begin at once. The object stays, because readers need the end of the timeline."""
         if self._is_own():
             with suppress(ObjectExists):
@@ -126,7 +126,7 @@ class WriterLock:
         since_s = self._written_s if stored.renewals == 1 else self._changed_s
         return not self.is_frozen and now_s - since_s >= RENEW_S
 
-    def _write(self, now_s: float, progress: Progress, *, is_released: bool = False) -> None:
+    def _write(self, now_s: float, progress: WriterProgress, *, is_released: bool = False) -> None:
         if self._lost_s is not None and now_s - self._lost_s >= _CALM_S:
             self._within_s = self._within_s_min
         before = self.claim or Claim()

@@ -15,12 +15,12 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
-from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress
+from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, WriterProgress
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from actcd.archive.timelines.origin import Origin
+    from actcd.archive.timelines.origin import TimelineOrigin
     from actcd.archive.timelines.writer_lock import Claim
     from actcd.archive.writing.recognition import Tip
 
@@ -87,7 +87,7 @@ class Holding:
     """This writer holds the lock, and a session writes the timeline."""
 
     compared_s: float
-    progress: Progress = field(default_factory=Progress)
+    progress: WriterProgress = field(default_factory=WriterProgress)
 
 
 State = Searching | Standby | Holding
@@ -115,7 +115,7 @@ class Memory:
     holder: str = ""
     """The name of the other writer that was last logged."""
 
-    def is_reserved(self, timeline: int, origin: Origin | None, archived_revision: int, wall_ms: int) -> bool:
+    def is_reserved(self, timeline: int, origin: TimelineOrigin | None, archived_revision: int, wall_ms: int) -> bool:
         """Return whether another writer has just begun *timeline*. While it is empty, many stores would match it."""
         if origin is None or origin.is_adopted or archived_revision or timeline == self.begun:
             return False

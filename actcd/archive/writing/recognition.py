@@ -18,9 +18,9 @@ from actcd.archive.format.base import auth_version_in
 from actcd.archive.format.digests import digests_of, first_difference
 from actcd.archive.format.layout import Position
 from actcd.archive.timelines.claims import Claim, read_added_claim
-from actcd.archive.timelines.identity import Refused, read_identity
+from actcd.archive.timelines.identity import UnusableArchive, read_identity
 from actcd.archive.timelines.lineage import Line
-from actcd.archive.timelines.origin import Origin
+from actcd.archive.timelines.origin import TimelineOrigin
 from actcd.archive.writing.events import Fragments, rows_of
 from actcd.archive.writing.source import auth_version, cluster_and_revision, log_index, watch
 from actcd.client.errors import EtcdError, Unavailable
@@ -260,7 +260,7 @@ def _closest_match(source: Source, objects: Objects, tips: Sequence[Tip]) -> Tip
     return possible
 
 
-def new_origin(source: Source, lines: Sequence[Line], now_ms: int, *, has_restored_log: bool = False) -> Origin:
+def new_origin(source: Source, lines: Sequence[Line], now_ms: int, *, has_restored_log: bool = False) -> TimelineOrigin:
     """Return the origin of a timeline that the store begins after *lines*. Raises EtcdError.
 
     Its raft log began with a restore if its member says so, or if it is too short for the store's revisions.
@@ -276,15 +276,18 @@ def new_origin(source: Source, lines: Sequence[Line], now_ms: int, *, has_restor
     starts = [each.position for each in origins if each.is_restored and each.cluster_id == cluster_id]
     is_restored = has_restored_log or (revision > 1 and not may_have_grown_from(_EMPTY))
     ends = {each.number: each.end_ms for each in lines}
-    return Origin(now_ms, position, ends, cluster_id, is_restored and not any(map(may_have_grown_from, starts)))
+    return TimelineOrigin(now_ms, position, ends, cluster_id, is_restored and not any(map(may_have_grown_from, starts)))
 
 
 def check_encryption(objects: Objects, tip: Tip, recipients: Recipients | None) -> None:
-    """Raise Refused if a writer would add readable segments to an encrypted timeline, and ColdObject if it might."""
+    """Raise UnusableArchive if a writer would add readable segments to an encrypted timeline.
+
+    Raise ColdObject if it might.
+    """
     if tip.cold and recipients is None:
         raise ColdObject(tip.cold)
     if tip.encrypted and recipients is None:
-        raise Refused(f"{objects.url} is encrypted: give this writer the public key, too, by encrypt-to")
+        raise UnusableArchive(f"{objects.url} is encrypted: give this writer the public key, too, by encrypt-to")
 
 
 def archived_auth(objects: Objects, line: Line) -> AuthVersion | None:

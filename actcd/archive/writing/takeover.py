@@ -9,7 +9,7 @@ from actcd.archive.errors import ColdObject, NoSuchObject, OtherHistory
 from actcd.archive.format.catalog import Catalog, Timeline, changes_from
 from actcd.archive.timelines.addresses import read_peer_urls
 from actcd.archive.timelines.descriptors import change_descriptor
-from actcd.archive.timelines.identity import Refused, read_identity, set_owner
+from actcd.archive.timelines.identity import UnusableArchive, read_identity, set_owner
 from actcd.archive.timelines.lineage import Line, lines_of
 from actcd.archive.timelines.origin import origin_path
 from actcd.archive.timelines.recent import list_recent
@@ -64,7 +64,9 @@ def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float]
         own = None
     others = [each for each in lines if each is not own]
     if _are_written(objects, [each.timeline for each in others], sleep):
-        raise Refused(f"another running cluster is being archived in {objects.url}: stop it first. Nothing was changed")
+        raise UnusableArchive(
+            f"another running cluster is being archived in {objects.url}: stop it first. Nothing was changed"
+        )
     lines = lines_of(objects, list_recent(objects))  # writers may have added segments during that wait
     new = new_origin(source, [each for each in lines if own is None or each.number != own.number], now_ms)
     set_owner(objects, lines, new.cluster_id)

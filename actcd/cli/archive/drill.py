@@ -16,7 +16,7 @@ from actcd.cli.archive.restore import save_state
 from actcd.cli.client.errors import CommandError
 from actcd.cli.command import Command
 from actcd.cli.data.new_directory import RestoreError
-from actcd.cli.tools.output import Progress, put_line
+from actcd.cli.tools.output import ProgressLine, put_line
 from actcd.core.sizes import human_size
 from actcd.daemon.process.rlimit import raise_limit_fully
 from actcd.files.errors import error_text
@@ -47,7 +47,7 @@ def _drill(given: Invocation) -> None:
     url, _ = place(given)
     # Not gettempdir(), which silently replaces a full folder by another one, and at last by the current one.
     parent = Path(given[_WORK_DIR] or os.environ.get("TMPDIR") or "/tmp").absolute()  # noqa: S108
-    with reported(), Progress() as progress:
+    with reported(), ProgressLine() as progress:
         try:
             archive = opened(url, given)
             with unfinished_folder(parent) as folder:
@@ -62,7 +62,7 @@ def _drill(given: Invocation) -> None:
     put_line("the drill has passed")
 
 
-def _run(archive: Archive, folder: Path, progress: Progress) -> None:
+def _run(archive: Archive, folder: Path, progress: ProgressLine) -> None:
     from actcd.cli.archive.drill_copy import Copy  # it imports the whole server
 
     began_s = time.monotonic()
@@ -83,7 +83,7 @@ def _run(archive: Archive, folder: Path, progress: Progress) -> None:
     )
 
 
-def _intact_state(archive: Archive, folder: Path, progress: Progress) -> Plan:
+def _intact_state(archive: Archive, folder: Path, progress: ProgressLine) -> Plan:
     """Read the last state. A damaged segment fails the drill even if others replace it, because they may be pruned."""
     (point,) = noted_points(archive, None)
     plan = prepare(archive, point, folder, progress)
@@ -96,7 +96,7 @@ def _intact_state(archive: Archive, folder: Path, progress: Progress) -> Plan:
     return plan
 
 
-def _snapshot(plan: Plan, path: Path, progress: Progress) -> Path:
+def _snapshot(plan: Plan, path: Path, progress: ProgressLine) -> Path:
     save_state(plan, path, progress)
     return path
 

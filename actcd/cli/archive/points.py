@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import ColdObject, NoSuchObject
 from actcd.archive.moments import is_now, milliseconds, show_moment
-from actcd.archive.timelines.identity import Refused, read_identity
+from actcd.archive.timelines.identity import UnusableArchive, read_identity
 from actcd.archive.timelines.writer_lock import STALE_S
 from actcd.cli.archive.common import AT, BEFORE_DELETE, REVISION, TIMELINE, moment, other_timelines, print_note
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
@@ -33,7 +33,7 @@ _WAIT_S_MAX: Final = 120.0
 
 def owner_of(archive: Archive) -> int:
     """Return the id of the archive's cluster; 0 if `archive.json` has expired or is unreadable."""
-    with suppress(ColdObject, NoSuchObject, Refused):
+    with suppress(ColdObject, NoSuchObject, UnusableArchive):
         return read_identity(archive.objects).owner_id
     return 0
 

@@ -30,7 +30,7 @@ from actcd.cli.command import Command
 from actcd.cli.data.new_directory import RestoreError
 from actcd.cli.data.restore import restore
 from actcd.cli.option import switch
-from actcd.cli.tools.output import Progress, put_line
+from actcd.cli.tools.output import ProgressLine, put_line
 from actcd.cli.tools.restoring import (
     BUMP,
     BUMP_FLAGS,
@@ -81,14 +81,14 @@ def _restore(given: Invocation) -> None:
             "a snapshot keeps its revision: give --bump-revision and --mark-compacted to the command that restores it",
             EXIT_BAD_ARGUMENTS,
         )
-    with reported(BoltError, FileLocked, RestoreError, StorageError, WalError), Progress() as progress:
+    with reported(BoltError, FileLocked, RestoreError, StorageError, WalError), ProgressLine() as progress:
         if given[_SNAPSHOT_FILE]:
             _to_file(given, url, Path(given[_SNAPSHOT_FILE]), progress)
         else:
             _to_directory(given, url, progress)
 
 
-def _to_file(given: Invocation, url: str, path: Path, progress: Progress) -> None:
+def _to_file(given: Invocation, url: str, path: Path, progress: ProgressLine) -> None:
     if str(path) == "-":
         raise RestoreError("--snapshot-file cannot write to standard output: name a file")
     if path.exists():
@@ -102,7 +102,7 @@ def _to_file(given: Invocation, url: str, path: Path, progress: Progress) -> Non
     put_line(f"saved {described(plan.point)} as {path}: {human_size(size_bytes)}")
 
 
-def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
+def _to_directory(given: Invocation, url: str, progress: ProgressLine) -> None:
     options = restore_options(given, Path(), skip_hash_check=False)
     archive = opened(url, given)
     if options.revision_bump is None:  # a given number counts from the restored revision, as in etcdutl
@@ -128,7 +128,7 @@ def _to_directory(given: Invocation, url: str, progress: Progress) -> None:
 
 
 def chosen_state(
-    archive: Archive, given: Invocation, folder: Path, progress: Progress, cluster_revision: int = 0
+    archive: Archive, given: Invocation, folder: Path, progress: ProgressLine, cluster_revision: int = 0
 ) -> Plan:
     """Find and read the state that the flags select, with temporary files in *folder*. Print notes about it."""
     point = chosen_point(archive, given, cluster_revision)
@@ -141,7 +141,7 @@ def chosen_state(
     return plan
 
 
-def _prepared(given: Invocation, archive: Archive, folder: Path, target: Path, progress: Progress) -> Plan:
+def _prepared(given: Invocation, archive: Archive, folder: Path, target: Path, progress: ProgressLine) -> Plan:
     plan = chosen_state(archive, given, folder, progress)
     point, size = plan.point, plan.size
     put_line(
@@ -152,7 +152,7 @@ def _prepared(given: Invocation, archive: Archive, folder: Path, target: Path, p
     return plan
 
 
-def save_state(plan: Plan, path: Path, progress: Progress) -> int:
+def save_state(plan: Plan, path: Path, progress: ProgressLine) -> int:
     """Write the snapshot *path*, and return its size in bytes."""
     size_bytes = write_snapshot(plan, path, progress)
     progress.clear()

@@ -33,7 +33,7 @@ from actcd.cli.archive.common import (
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import DISCOVERY_SRV, ENDPOINTS, GLOBAL, client_of
 from actcd.cli.command import Command
-from actcd.cli.tools.output import Progress, put_line
+from actcd.cli.tools.output import ProgressLine, put_line
 from actcd.client.methods import METHODS
 from actcd.core.mvcc.upkeep.compaction import NEVER
 from actcd.core.sizes import human_size
@@ -90,7 +90,7 @@ def _verify(given: Invocation) -> None:
     url, _ = place(given)
     faults = []
     cold: set[Entry] = set()
-    with reported(), Progress() as progress, unfinished_folder(Path(tempfile.gettempdir())) as folder:
+    with reported(), ProgressLine() as progress, unfinished_folder(Path(tempfile.gettempdir())) as folder:
         archive = opened(url, given)
         copies = Copies(archive.objects, folder)
         for timeline in archive.timelines:

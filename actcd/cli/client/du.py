@@ -15,7 +15,7 @@ from actcd.cli.client.usage_output import FORMAT, SHARED, bar, put_text
 from actcd.cli.command import BadArguments, Command, Word
 from actcd.cli.option import number_option, text_option
 from actcd.cli.signals import interruptible
-from actcd.cli.tools.output import Progress
+from actcd.cli.tools.output import ProgressLine
 from actcd.core.printable import printable_key, shortened
 from actcd.core.sizes import human_size
 from actcd.core.usage.disk_usage import LARGEST_MAX, NAME_BYTES_MAX, Usage
@@ -55,7 +55,7 @@ def _du(given: Invocation) -> None:
     )
     client = None if given[_FROM] else client_of(given)
     try:
-        with interruptible(), Progress() as progress:
+        with interruptible(), ProgressLine() as progress:
             if client is None:
                 counted = count_stopped(Path(given[_FROM]), request, progress)
             else:

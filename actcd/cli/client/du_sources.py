@@ -12,7 +12,7 @@ from actcd.compiled import use_compiled
 use_compiled()  # before any compiled module is imported
 
 from actcd.cli.client.errors import CallError, CommandError
-from actcd.cli.tools.output import Progress
+from actcd.cli.tools.output import ProgressLine
 from actcd.client.methods import METHODS, methods_in
 from actcd.client.paging import pages_of
 from actcd.core.mvcc.key_encoding import prefix_range
@@ -42,7 +42,7 @@ class Counted(NamedTuple):
     has_history: bool = True
 
 
-def count_running(client: CommandClient, request: DiskUsageRequest, progress: Progress) -> Counted:
+def count_running(client: CommandClient, request: DiskUsageRequest, progress: ProgressLine) -> Counted:
     """Count in the best way that the member and the user's permissions allow. Raises CommandError or OSError."""
     try:
         return Counted(_ask(client, request, progress))
@@ -62,7 +62,7 @@ def count_running(client: CommandClient, request: DiskUsageRequest, progress: Pr
     return Counted(_count(request, _paged_versions(client, request.prefix, progress)), has_history=False)
 
 
-def count_stopped(path: Path, request: DiskUsageRequest, progress: Progress) -> Counted:
+def count_stopped(path: Path, request: DiskUsageRequest, progress: ProgressLine) -> Counted:
     """Count a snapshot or a data directory, without changing it. Raises CommandError or OSError."""
     from actcd.cli.data.sorted_versions import sorted_versions  # a running actcd needs none of these
     from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, locate_store, lock_store, open_store
@@ -85,7 +85,7 @@ def count_stopped(path: Path, request: DiskUsageRequest, progress: Progress) -> 
         raise CommandError(str(error)) from error
 
 
-def _ask(client: CommandClient, request: DiskUsageRequest, progress: Progress) -> DiskUsage:
+def _ask(client: CommandClient, request: DiskUsageRequest, progress: ProgressLine) -> DiskUsage:
     for response in client.stream(DISK_USAGE, request, last=True):
         if response.HasField("total"):
             return DiskUsage(_usage(response.total), [*map(_usage, response.prefixes)], [*map(_usage, response.keys)])
@@ -99,16 +99,16 @@ def _usage(entry: DiskUsageResponse.Entry) -> Usage:
 
 def _count_download(client: CommandClient, request: DiskUsageRequest) -> DiskUsage:
     with TemporaryFile() as file:  # without a name, so that not even a kill leaves a copy of the store
-        with Progress() as download:
+        with ProgressLine() as download:
             for response in client.stream(METHODS["Snapshot"], SnapshotRequest(), last=True):
                 file.write(response.blob)
                 download("bytes", file.tell(), file.tell() + response.remaining_bytes)
         file.flush()
-        with Progress() as progress:
+        with ProgressLine() as progress:
             return count_stopped(Path(f"/dev/fd/{file.fileno()}"), request, progress).usage
 
 
-def _streamed_versions(client: CommandClient, prefix: bytes, progress: Progress) -> Iterator[list[Version]]:
+def _streamed_versions(client: CommandClient, prefix: bytes, progress: ProgressLine) -> Iterator[list[Version]]:
     """Return the live versions from etcd 3.7 or later, which visits each key once."""
     key, range_end = prefix_range(prefix)
     counting = RangeRequest(key=key, range_end=range_end, count_only=True, serializable=True)
@@ -118,7 +118,7 @@ def _streamed_versions(client: CommandClient, prefix: bytes, progress: Progress)
     return _shown(([(kv.key, kv.ByteSize()) for kv in each.range_response.kvs] for each in chunks), total, progress)
 
 
-def _paged_versions(client: CommandClient, prefix: bytes, progress: Progress) -> Iterator[list[Version]]:
+def _paged_versions(client: CommandClient, prefix: bytes, progress: ProgressLine) -> Iterator[list[Version]]:
     """Return the live versions, each page as of its own moment, so that a compaction does not end the count."""
     key, range_end = prefix_range(prefix)
     request = RangeRequest(key=key, range_end=range_end, limit=16, serializable=True)
@@ -133,7 +133,7 @@ def _paged_versions(client: CommandClient, prefix: bytes, progress: Progress) ->
             request.limit = min(fitting, 4 * request.limit, PAGE_KEYS_MAX)
 
 
-def _shown(lists: Iterable[list[Version]], total: int, progress: Progress) -> Iterator[list[Version]]:
+def _shown(lists: Iterable[list[Version]], total: int, progress: ProgressLine) -> Iterator[list[Version]]:
     count = 0
     for versions in lists:
         count += len(versions)

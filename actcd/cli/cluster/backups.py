@@ -17,7 +17,7 @@ from actcd.cli.command import BadArguments
 from actcd.cli.data.recover import save_stopped, shortcomings
 from actcd.cli.option import switch
 from actcd.cli.tools.offline import NotUsable
-from actcd.cli.tools.output import Progress
+from actcd.cli.tools.output import ProgressLine
 from actcd.daemon.bootstrap.founding import find_predecessor
 from actcd.daemon.seats.elsewhere import runs_elsewhere
 from actcd.daemon.seats.folder import SeatFolder
@@ -104,7 +104,7 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
         check_archive_folder(Path(local))
     archive = opened(url, given)
     owner_id = owner_of(archive)
-    with Progress() as progress:
+    with ProgressLine() as progress:
         plan = chosen_state(
             archive, given, folder, progress, 0 if is_foreign(owner_id, cluster_ids) else seated.revision
         )

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from actcd.cli.client.connection import CommandClient
-    from actcd.cli.tools.output import Progress
+    from actcd.cli.tools.output import ProgressLine
 
 
 class _Streamed(SnapshotReceiver):
@@ -34,7 +34,7 @@ class _Streamed(SnapshotReceiver):
 
 
 def save(
-    path: Path, stream: BinaryIO | None, client: CommandClient, timeout_s: float | None, progress: Progress
+    path: Path, stream: BinaryIO | None, client: CommandClient, timeout_s: float | None, progress: ProgressLine
 ) -> str:
     """Download the snapshot of the only endpoint of *client*, within *timeout_s*, to *stream* or else to *path*.
 

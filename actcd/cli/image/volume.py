@@ -84,12 +84,12 @@ def _advise_owner(path: Path, problem: str) -> None:
 def _convert(data_dir: Path, wal_dir: Path) -> None:
     from actcd.cli.data.convert import KEPT_BBOLT, copy_original, to_actcd  # only needed at one start
     from actcd.cli.tools.offline import LOCK_TIMEOUT, locate_store, lock_store
-    from actcd.cli.tools.output import Progress
+    from actcd.cli.tools.output import ProgressLine
     from actcd.cli.tools.programs import REFUSALS
 
     sys.stderr.write(f"converting etcd's data in {data_dir}\n")
     try:
-        with lock_store(locate_store(data_dir), LOCK_TIMEOUT.default, change=True), Progress() as progress:
+        with lock_store(locate_store(data_dir), LOCK_TIMEOUT.default, change=True), ProgressLine() as progress:
             original = copy_original(data_dir, wal_dir)
             made = to_actcd(data_dir, wal_dir, None, progress)
             (data_dir / "member" / KEPT_BBOLT).unlink()

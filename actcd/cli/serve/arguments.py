@@ -81,14 +81,14 @@ class RunOldProxy(NamedTuple):
     notes: tuple[ConfigWarning, ...]
 
 
-class Refused(NamedTuple):
+class RefuseCommandLine(NamedTuple):
     """Print *lines* on standard error, and exit with *exit_code*."""
 
     exit_code: int
     lines: tuple[str, ...]
 
 
-Command = RunServer | ShowHelp | ShowVersion | CheckConfig | RunTool | RunOldProxy | Refused
+Command = RunServer | ShowHelp | ShowVersion | CheckConfig | RunTool | RunOldProxy | RefuseCommandLine
 
 
 class Report(NamedTuple):
@@ -113,7 +113,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
     if word in PROXIES or word in TOOL_NAMES:
         return RunTool(word, tuple(arguments[1:]))
     if hint := replacement_hint(word):
-        return Refused(EXIT_REFUSED, (hint,))
+        return RefuseCommandLine(EXIT_REFUSED, (hint,))
     flags = read_flags(arguments)
     if flags.help_wanted:
         from actcd.cli.serve.overview import OVERVIEW
@@ -133,7 +133,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
             lines += ("Usage:", "  actcd [COMMAND] [flags]")
         if refused.exit_code == EXIT_SYNTAX or (word and not word.startswith("-")):
             lines += ("'actcd --help' lists the commands and flags",)
-        return Refused(refused.exit_code, lines)
+        return RefuseCommandLine(refused.exit_code, lines)
     if loaded.config.own.proxy != "off":
         return RunOldProxy(loaded.config, loaded.notes)
     return RunServer(loaded.config, loaded.notes, file_path(flags, environ, machine), loaded.data_dir_choice)
@@ -182,6 +182,6 @@ def _check_config_command(rest: Sequence[str], environ: Mapping[str, str], machi
     has_settings = paths or arguments or machine.container or any(variable_of(name) in environ for name in FLAG_NAMES)
     if flags.faults or len(paths) > 1 or "" in paths or not has_settings or strict not in {"true", "false"}:
         usage = "usage: actcd check-config [--strict] [FILE] [flags of the member]"
-        return Refused(EXIT_SYNTAX, (*map(str, flags.faults), usage))
+        return RefuseCommandLine(EXIT_SYNTAX, (*map(str, flags.faults), usage))
     flags = flags._replace(by_name={**flags.by_name, CONFIG_FILE_FLAG: paths[0]}) if paths else flags
     return CheckConfig(flags, environ, strict == "true")

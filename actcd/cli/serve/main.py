@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 from actcd.cli.serve.arguments import (
     CheckConfig,
-    Refused,
+    RefuseCommandLine,
     RunOldProxy,
     RunServer,
     RunTool,
@@ -90,7 +90,7 @@ def action(command: Command) -> Callable[[], int]:
             from actcd.cli.serve.v2_proxy import run as run_old_proxy
 
             return _in_image(partial(run_old_proxy, command.config, command.notes), command)
-        case Refused():
+        case RefuseCommandLine():
             return partial(_refuse, command)
 
 
@@ -108,7 +108,7 @@ def _in_image(run: Callable[[], int], command: RunServer | RunOldProxy) -> Calla
             if isinstance(command, RunServer):
                 volume.prepare(command.config, container)
         except DataDirectoryError as error:
-            return _refuse(Refused(EXIT_REFUSED, (str(error),)))
+            return _refuse(RefuseCommandLine(EXIT_REFUSED, (str(error),)))
         health.record(command.config)
         return run()
 
@@ -126,7 +126,7 @@ def _check(command: CheckConfig) -> int:
     return exit_code
 
 
-def _refuse(refused: Refused) -> int:
+def _refuse(refused: RefuseCommandLine) -> int:
     print(without_secrets("\n".join(refused.lines)), file=sys.stderr)  # noqa: T201 - there is no logger yet
     return refused.exit_code
 

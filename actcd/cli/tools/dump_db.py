@@ -19,7 +19,7 @@ from actcd.cli.command import Command, Word
 from actcd.cli.option import number_option, switch, write_out
 from actcd.cli.tools.bucket_items import describe_item, raw
 from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, locate_store, lock_store, open_store
-from actcd.cli.tools.output import Progress, put_line, table
+from actcd.cli.tools.output import ProgressLine, put_line, table
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.printable import printable
 from actcd.core.sizes import human_size
@@ -56,7 +56,7 @@ class Contents(NamedTuple):
 
 
 @contextmanager
-def contents(place: Place, progress: Progress) -> Iterator[Contents]:
+def contents(place: Place, progress: ProgressLine) -> Iterator[Contents]:
     """Open the store at *place* for reading.  Raises StorageError, BoltError or OSError."""
     if place.kind is Kind.BBOLT:
         with BoltFile(place.store, hash_check=HashCheck.SKIPPED) as file:
@@ -75,7 +75,7 @@ def contents(place: Place, progress: Progress) -> Iterator[Contents]:
 def _list(given: Invocation) -> None:
     place = locate_store(Path(given.words[0]))
     rows: list[tuple[str, int, int]] = []
-    with lock_store(place, given[LOCK_TIMEOUT]), Progress() as progress, contents(place, progress) as found:
+    with lock_store(place, given[LOCK_TIMEOUT]), ProgressLine() as progress, contents(place, progress) as found:
         for name in found.buckets:
             count = size_bytes = 0
             for key, value in found.items(name):
@@ -99,7 +99,7 @@ def _iterate(given: Invocation) -> None:
     place = locate_store(Path(given.words[0]))
     bucket = given.words[1].encode()
     limit = given[_LIMIT] or None
-    with lock_store(place, given[LOCK_TIMEOUT]), Progress() as progress, contents(place, progress) as found:
+    with lock_store(place, given[LOCK_TIMEOUT]), ProgressLine() as progress, contents(place, progress) as found:
         if bucket not in found.buckets:
             names = ", ".join(printable(name.decode(errors="replace")) for name in found.buckets)
             raise NotUsable(f"{place.store} has no bucket {given.words[1]}: it has {names}")
@@ -130,7 +130,7 @@ def _item(bucket: bytes, key: bytes, value: bytes, *, values: bool) -> dict[str,
 def _hash(given: Invocation) -> None:
     place = locate_store(Path(given.words[0]))
     crc = read_bytes = 0
-    with lock_store(place, given[LOCK_TIMEOUT]), Progress() as progress, contents(place, progress) as found:
+    with lock_store(place, given[LOCK_TIMEOUT]), ProgressLine() as progress, contents(place, progress) as found:
         for name in found.buckets:
             crc = google_crc32c.extend(crc, name)
             for key, value in found.items(name):

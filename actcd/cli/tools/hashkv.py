@@ -15,7 +15,7 @@ from actcd.cli.command import Command, Word
 from actcd.cli.image.snapshot_folder import located
 from actcd.cli.option import number_option, write_out
 from actcd.cli.tools.offline import LOCK_TIMEOUT, NotUsable, locate_store, lock_store, open_store
-from actcd.cli.tools.output import Progress, put_line, table
+from actcd.cli.tools.output import ProgressLine, put_line, table
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
 from actcd.inputs.kinds import Input
@@ -39,7 +39,7 @@ def format_hash(made: HashKv, how: str) -> str:
     return table(("HASH", "HASH REVISION", "COMPACT REVISION"), [row]) if how == "table" else ", ".join(row)
 
 
-def hash_with_progress(view: View, revision: int, progress: Progress) -> HashKv:
+def hash_with_progress(view: View, revision: int, progress: ProgressLine) -> HashKv:
     """Return the hash of *view* at *revision*.  Raises NotUsable for a compacted or future revision."""
     hashed_bytes = 0
 
@@ -66,7 +66,7 @@ def hash_with_progress(view: View, revision: int, progress: Progress) -> HashKv:
 
 def _hashkv(given: Invocation) -> None:
     place = locate_store(Path(located(given.words[0])))
-    with lock_store(place, given[LOCK_TIMEOUT]), Progress() as progress, open_store(place, progress) as store:
+    with lock_store(place, given[LOCK_TIMEOUT]), ProgressLine() as progress, open_store(place, progress) as store:
         made = hash_with_progress(store.view(), given[_REVISION], progress)
     put_line(format_hash(made, given[_WRITE_OUT]))
 

@@ -30,7 +30,7 @@ from actcd.cli.tools.offline import (
     open_store,
     open_to_change,
 )
-from actcd.cli.tools.output import Progress, put_line
+from actcd.cli.tools.output import ProgressLine, put_line
 from actcd.core.apply.foreign_entry import decode_request
 from actcd.core.apply.v2_request import v2_request
 from actcd.core.membership.version import MalformedVersion, Version
@@ -85,7 +85,7 @@ def _convert(given: Invocation) -> None:
     wal_dir = Path(given[WAL_DIR]) if given[WAL_DIR] else data_dir / "member" / "wal"
     output = Path(given[_OUTPUT]) if given[_OUTPUT] else None
     place = find_member(given[_DATA_DIR], Kind.BBOLT if given[_TO] == "actcd" else Kind.LEVELDB)
-    with lock_store(place, given[LOCK_TIMEOUT], change=output is None), Progress() as progress:
+    with lock_store(place, given[LOCK_TIMEOUT], change=output is None), ProgressLine() as progress:
         if place.kind is Kind.BBOLT:
             made = to_actcd(data_dir, wal_dir, output, progress, force=given[_FORCE])
         else:

@@ -1,6 +1,6 @@
 """Output of tools: tables, sizes and progress.
 
-Results go to standard output.  Progress goes to standard error, and only if that is a terminal.
+Results go to standard output.  ProgressLine goes to standard error, and only if that is a terminal.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class Terminal(Protocol):
         """Return whether it is a terminal."""
 
 
-class Progress:
+class ProgressLine:
     """Shows the progress of a long command on a terminal line, which is removed at the end.  A context manager."""
 
     def __init__(self, terminal: Terminal | None = None, clock_s: Callable[[], float] = time.monotonic) -> None:

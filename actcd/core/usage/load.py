@@ -48,7 +48,7 @@ class LoadRow(NamedTuple):
     """The processor time that was measured. `with_other_work` adds an estimate for short requests."""
 
 
-class Origin(NamedTuple):
+class RequestOrigin(NamedTuple):
     """The sender and the subject of a request."""
 
     user: str
@@ -81,7 +81,7 @@ class Load:
 
     def add(
         self,
-        origin: Origin,
+        origin: RequestOrigin,
         requests: int,
         time_s: float,
         received_bytes: int,

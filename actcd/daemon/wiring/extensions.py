@@ -6,7 +6,7 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
-from actcd.actors.extensions.cursors import Origin
+from actcd.actors.extensions.cursors import StoreOrigin
 from actcd.actors.extensions.directory import Directory
 from actcd.actors.extensions.dispatcher import ExtensionDispatcher
 from actcd.actors.extensions.info import ExtensionInfo
@@ -102,7 +102,7 @@ class ExtensionActors:
         return ExtensionSpec(
             ExtensionInfo(
                 name=extension.name,
-                origin=Origin(wiring.cluster_id, inherited_revision(wiring.config.member.data_dir)),
+                origin=StoreOrigin(wiring.cluster_id, inherited_revision(wiring.config.member.data_dir)),
                 random=Random(env.random.getrandbits(64)),
                 directory=self.directory,
                 options=extension.options,

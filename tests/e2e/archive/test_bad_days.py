@@ -17,7 +17,7 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
 from actcd.archive.reading.archive import Archive
 from actcd.archive.timelines import upkeep
-from actcd.archive.timelines.identity import Refused
+from actcd.archive.timelines.identity import UnusableArchive
 from actcd.archive.writing import lock_states, takeover
 from actcd.archive.writing.jobs import maintain
 from actcd.archive.writing.options import Options
@@ -137,7 +137,7 @@ def test_an_encrypted_archive_is_written_merged_and_continued_without_a_secret(
         with recording(server, objects, encrypt_to=(public,)):
             reaches(objects, client.put("a", "secret"))
     assert len(Catalog.of(objects.list()).newest.bases) == 1
-    with pytest.raises(Refused, match="is encrypted"):
+    with pytest.raises(UnusableArchive, match="is encrypted"):
         Recording(source_of(server), objects, Options("without keys"), structlog.get_logger()).run()
     assert run("base", objects.url, f"--endpoints={server.endpoint}") == 1
     assert run("base", objects.url, f"--endpoints={server.endpoint}", f"--encrypt-to={public}") == 0

@@ -11,7 +11,7 @@ import pytest
 
 from actcd import Client
 from actcd.archive.buckets.objects import Folder
-from actcd.archive.timelines.writer_lock import Progress, WriterLock
+from actcd.archive.timelines.writer_lock import WriterLock, WriterProgress
 from actcd.cli.archive import points
 from actcd.cli.client import program
 from actcd.proto.rpc_pb2 import LeaseGrantRequest, StatusRequest
@@ -133,7 +133,7 @@ def test_a_writer_is_awaited_with_a_note_until_it_is_overdue(
             if not source.archived:
                 source.save()
         lock = WriterLock(source.objects, 1, "writer", "process", every_s)
-        lock.keep(0, Progress(3, int((time.time() - age_s) * 1000)))
+        lock.keep(0, WriterProgress(3, int((time.time() - age_s) * 1000)))
         monkeypatch.setattr(points, "time", SimpleNamespace(time=time.time, sleep=lambda _: source.save_changes()))
         command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={node.endpoint}", "--prefix=/", "--yes"]
         assert program.run([*command, moment], LONG_TIMEOUTS) == code

@@ -12,7 +12,7 @@ from actcd import Client
 from actcd.archive.format.catalog import BASE, Gap
 from actcd.archive.reading.archive import Archive
 from actcd.archive.reading.restoring import prepare
-from actcd.archive.timelines.identity import Refused
+from actcd.archive.timelines.identity import UnusableArchive
 from actcd.archive.timelines.lineage import ChoiceNeeded
 from actcd.archive.timelines.writer_lock import read_claim
 from actcd.archive.writing import recorder
@@ -106,7 +106,7 @@ def test_another_store_begins_a_timeline(make_server):
                 reaches(objects, client.put("a", number))
     settings = {"initial-cluster-token": "again"}
     after = make_server(settings=settings)
-    with pytest.raises(Refused, match="choose another folder or prefix"), Client(after.endpoint) as client:
+    with pytest.raises(UnusableArchive, match="choose another folder or prefix"), Client(after.endpoint) as client:
         Recording(source_of(after), objects, Options("other"), structlog.get_logger()).run()
     with closing(source_of(after)) as source:
         cluster_id, _ = cluster_and_revision(source)

@@ -25,7 +25,7 @@ import pytest
 from actcd.config.rotation import Rotation
 from actcd.core.mvcc.key_encoding import record_key
 from actcd.core.mvcc.record import tagged
-from actcd.daemon.logging.rotation import RotatingFile
+from actcd.daemon.logging.rotation import MemberLogFile
 from actcd.files.errors import finds_space
 from actcd.proto import rpc_pb2
 from actcd.storage.leveldb import open_leveldb
@@ -258,7 +258,7 @@ def test_leveldb_stays_open_while_there_are_too_few_inodes_to_open_it_again(tmp_
 
 def test_a_rotated_log_continues_after_a_full_disk(tmp_path):
     with small_disk(tmp_path / "disk", 8 << 20) as disk:
-        file = RotatingFile(disk / "log", Rotation(size_mb_max=1), lambda: datetime.now(UTC))
+        file = MemberLogFile(disk / "log", Rotation(size_mb_max=1), lambda: datetime.now(UTC))
         file.write(bytes((1 << 20) - 5000))
         file.flush()
         ballast = fill(disk, 1 << 12)

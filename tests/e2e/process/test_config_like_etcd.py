@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from actcd.cli.serve.arguments import Refused, parse
+from actcd.cli.serve.arguments import RefuseCommandLine, parse
 from actcd.config.load import SystemInfo
 
 ETCD = Path(sys.executable).with_name("etcd")
@@ -83,6 +83,6 @@ def test_invalid_arguments_fail_as_in_etcd(arguments: list[str], environ: dict[s
     """
     exit_code, reason = said_by_etcd(arguments, environ, tmp_path)
     ours = parse(arguments, environ, SystemInfo(lambda path: Path(path).read_bytes(), lambda: None))
-    assert isinstance(ours, Refused)
+    assert isinstance(ours, RefuseCommandLine)
     assert ours.exit_code == exit_code
     assert any(reason in line for line in ours.lines), (reason, ours.lines)

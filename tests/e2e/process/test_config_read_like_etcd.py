@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from actcd.cli.serve.arguments import Refused, parse
+from actcd.cli.serve.arguments import RefuseCommandLine, parse
 from actcd.config.effective import effective_config
 from actcd.config.load import SystemInfo
 from tests.e2e.config_table import FILES, FLAGS, REFUSED
@@ -60,7 +60,7 @@ def changes(settings: dict[str, Any] | None, defaults: dict[str, Any]) -> dict[s
 
 def read_by_us(arguments: list[str]) -> dict[str, Any] | None:
     read = parse(arguments, {}, SystemInfo(lambda path: Path(path).read_bytes(), lambda: None))
-    return None if isinstance(read, Refused) else effective_config(read.config)
+    return None if isinstance(read, RefuseCommandLine) else effective_config(read.config)
 
 
 def read_by_etcd(arguments: list[str], folder: Path) -> dict[str, Any] | None:

@@ -37,7 +37,7 @@ SHARED = {
         "SortedKeys",
         "StagedRows",
     },
-    "a view's access to LevelDB, with locks": {"Cursor", "DB", "Gate", "LevelDbSnapshot", "SnapshotHandle"},
+    "a view's access to LevelDB, with locks": {"SnapshotCursor", "DB", "Gate", "LevelDbSnapshot", "SnapshotHandle"},
     "flags and tables that change by single operations": {"OpenSnapshots", "Quotas", "Reads", "RefusalGauge"},
     "objects with a lock": {"ClientTls", "Future", "Passwords", "ReserveFile", "ServerTls"},
     "objects that never change once they are in use": {"PosixFileSystem", "_Context"},

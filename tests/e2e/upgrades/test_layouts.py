@@ -8,7 +8,7 @@ import pytest
 
 from actcd.cli.client.connection import CommandClient
 from actcd.cli.client.du_sources import count_running
-from actcd.cli.tools.output import Progress
+from actcd.cli.tools.output import ProgressLine
 from actcd.client.settings import Settings
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
@@ -65,7 +65,7 @@ def test_a_snapshot_has_the_old_and_the_new_records(tmp_path: Path, kept: Path, 
         expected = client.maintenance.HashKV(HashKVRequest()).hash
         data_bytes = client.maintenance.Status(StatusRequest()).dbSize
         with CommandClient([server.endpoint], Settings(timeout_s=60)) as asking:
-            usage = count_running(asking, DiskUsageRequest(), Progress()).usage
+            usage = count_running(asking, DiskUsageRequest(), ProgressLine()).usage
     import_into(tmp_path / "db", copy := MemoryBackend())
     assert data_bytes == recount(copy)
     assert usage.total == counted(Store.open(copy).view().revisions())[b""]

@@ -16,7 +16,7 @@ from actcd.cli.names import TOOL_NAMES
 from actcd.cli.option import choice_option, duration_option, number_option, switch, text_option
 from actcd.cli.parser import HelpWanted, read
 from actcd.cli.tools import programs
-from actcd.cli.tools.output import QUIET_S, Progress, progress_line, table
+from actcd.cli.tools.output import QUIET_S, ProgressLine, progress_line, table
 from actcd.cli.tools.programs import EXIT_BAD_ARGUMENTS, EXIT_FAILED, TOOLS
 from actcd.config.schema import DECLARED
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
@@ -228,7 +228,7 @@ def test_progress_is_shown_on_a_terminal_only(is_terminal: bool) -> None:
     """A person sees a line that is updated and cleared at the end. A log file or a pipe gets nothing."""
     now_s = [0.0]
     terminal = FakeTerminal(is_terminal=is_terminal)
-    with Progress(terminal, lambda: now_s[0]) as progress:
+    with ProgressLine(terminal, lambda: now_s[0]) as progress:
         progress("records", 5)
         assert terminal.text == "", "a short task shows no progress"
         now_s[0] += QUIET_S
@@ -240,7 +240,7 @@ def test_progress_is_shown_on_a_terminal_only(is_terminal: bool) -> None:
 def test_short_stages_do_not_postpone_the_progress() -> None:
     now_s = [0.0]
     terminal = FakeTerminal(is_terminal=True)
-    progress = Progress(terminal, lambda: now_s[0])
+    progress = ProgressLine(terminal, lambda: now_s[0])
     for stage in ("bytes copied", "bytes hashed"):
         now_s[0] += QUIET_S / 2
         progress(stage, 500)
@@ -250,7 +250,7 @@ def test_short_stages_do_not_postpone_the_progress() -> None:
 def test_the_progress_fits_into_one_row(monkeypatch) -> None:
     monkeypatch.setenv("COLUMNS", "60")
     terminal = FakeTerminal(is_terminal=True)
-    Progress(terminal, iter([0.0, QUIET_S]).__next__)("revisions written", 1_000_000, 3_000_000)
+    ProgressLine(terminal, iter([0.0, QUIET_S]).__next__)("revisions written", 1_000_000, 3_000_000)
     assert len(terminal.text.removeprefix("\r\x1b[K")) == 59
 
 

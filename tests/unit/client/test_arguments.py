@@ -6,7 +6,7 @@ import math
 import pytest
 
 from actcd.client import AsyncClient, Client, Key, Put
-from actcd.client.cursor import Cursor, Watched
+from actcd.client.cursor import WatchCursor, Watched
 from actcd.client.tls import TlsFiles, make_context
 from tests.support.pki import Authority
 from tests.unit.client.responses import response
@@ -75,7 +75,7 @@ def test_without_cryptography_openssl_verifies(tmp_path, monkeypatch):
 
 def test_the_start_revision_in_a_confirmation_is_not_seen():
     """The gRPC proxy of etcd sends it in place of the store's revision."""
-    cursor = Cursor(Watched(b"a"), next_revision=3)
+    cursor = WatchCursor(Watched(b"a"), next_revision=3)
     cursor.take(response(3, created=True))
     assert not cursor.has_gone_back(response(2, created=True))
 

@@ -6,7 +6,7 @@ import pytest
 
 from actcd.client import Client
 from actcd.client.aio.renewals import Renewals
-from actcd.client.cursor import Cursor, Watched, ended
+from actcd.client.cursor import WatchCursor, Watched, ended
 from actcd.client.endpoints import Candidates, Endpoint, read_endpoint, read_endpoints
 from actcd.client.errors import (
     Compacted,
@@ -148,7 +148,7 @@ def events(*revisions):
 
 def test_a_watch_resumes_after_the_last_event() -> None:
     """A watch resumes after its creation, the last event, or the last progress notification."""
-    cursor = Cursor(Watched(b"a"))
+    cursor = WatchCursor(Watched(b"a"))
     assert cursor.request().create_request.start_revision == 0
     cursor.take(response(7, created=True))
     assert cursor.request().create_request.start_revision == 8
@@ -160,7 +160,7 @@ def test_a_watch_resumes_after_the_last_event() -> None:
 
 def test_a_resumed_watch_repeats_and_skips_nothing() -> None:
     """The revision of the new stream's creation does not move the position."""
-    cursor = Cursor(Watched(b"a"), next_revision=5)
+    cursor = WatchCursor(Watched(b"a"), next_revision=5)
     cursor.take(response(9, created=True))
     assert cursor.next_revision == 5
     assert [event.revision for event in cursor.take_events(events(4, 5))] == [5], "and nothing comes twice"
@@ -170,7 +170,7 @@ def test_a_resumed_watch_repeats_and_skips_nothing() -> None:
 
 def test_a_watch_notices_that_history_is_gone() -> None:
     """History can be compacted, or replaced by that of an older store."""
-    cursor = Cursor(Watched(b"a"))
+    cursor = WatchCursor(Watched(b"a"))
     cursor.take(response(9, created=True))
     assert cursor.has_gone_back(response(8, created=True))
     assert not cursor.has_gone_back(response(9, created=True))

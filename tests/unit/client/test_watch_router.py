@@ -3,7 +3,7 @@
 import pytest
 
 from actcd.client.call import CALL_WINDOW_BYTES
-from actcd.client.cursor import Cursor, Watched
+from actcd.client.cursor import WatchCursor, Watched
 from actcd.client.outcome import WireError
 from actcd.client.watch_router import BUFFER_BYTES_MAX, RESUME, Watcher, WatchRouter, orders_progress
 from actcd.proto import rpc_pb2 as rpc
@@ -20,7 +20,7 @@ class Stream:
         self.connection.take_output()
 
     def add(self):
-        watcher = Watcher(self.router, Cursor(Watched(b"a")).request())
+        watcher = Watcher(self.router, WatchCursor(Watched(b"a")).request())
         self.router.add(watcher)
         return watcher
 

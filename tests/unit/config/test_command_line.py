@@ -13,7 +13,7 @@ import pytest
 from actcd.cli.client.program import split_command
 from actcd.cli.command import BadArguments
 from actcd.cli.serve.arguments import (
-    Refused,
+    RefuseCommandLine,
     RunOldProxy,
     RunServer,
     RunTool,
@@ -55,7 +55,7 @@ def test_version(arguments: list[str]) -> None:
 
 def test_version_needs_a_valid_command_line() -> None:
     """As in etcd, invalid flags are reported first, and --version=false starts the server."""
-    assert isinstance(parse(["--version", "--nope"], {}, MACHINE), Refused)
+    assert isinstance(parse(["--version", "--nope"], {}, MACHINE), RefuseCommandLine)
     assert isinstance(parse(["--version=false"], {}, MACHINE), RunServer)
 
 
@@ -118,8 +118,8 @@ def test_old_proxies_are_led_to_the_grpc_proxy(text: str, proxy: str) -> None:
 def test_unreadable_flags_get_the_usage() -> None:
     """Invalid flags have exit code 2, and the usage follows, as in Go programs. Other errors have no usage."""
     unreadable, senseless = parse(["--nope"], {}, MACHINE), parse(["--logger=x"], {}, MACHINE)
-    assert isinstance(unreadable, Refused)
-    assert isinstance(senseless, Refused)
+    assert isinstance(unreadable, RefuseCommandLine)
+    assert isinstance(senseless, RefuseCommandLine)
     assert (unreadable.exit_code, unreadable.lines[:2]) == (2, ("flag provided but not defined: -nope", "Usage:"))
     assert (senseless.exit_code, senseless.lines) == (1, ('unknown logger option "x"',))
 
@@ -133,7 +133,7 @@ def test_help_and_version_are_commands_too() -> None:
     assert isinstance(parse(["help", "check-config"], {}, MACHINE), ShowHelp)
     assert isinstance(parse(["help"] * 10_000, {}, MACHINE), ShowHelp)
     mistyped = parse(["hashkw"], {}, MACHINE)
-    assert isinstance(mistyped, Refused)
+    assert isinstance(mistyped, RefuseCommandLine)
     assert mistyped.lines == (
         '"hashkw" is not a valid flag',
         'there is no command "hashkw"',

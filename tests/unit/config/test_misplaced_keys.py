@@ -6,7 +6,7 @@ from base64 import b64encode
 
 import pytest
 
-from actcd.cli.serve.arguments import Refused, RunServer, parse
+from actcd.cli.serve.arguments import RefuseCommandLine, RunServer, parse
 from actcd.cli.tools.programs import TOOLS, run
 from actcd.config.effective import effective_config
 from actcd.config.schema import DECLARED, Logging
@@ -43,7 +43,7 @@ def test_no_setting_shows_it(form, tmp_path, monkeypatch, capsys):
             logger.info("effective configuration", settings=effective_config(started.config))
             write_notes(logger, started.notes)
             run(TOOLS["cert"], [f"--config-file={path}"])
-        if isinstance(command := parse([f"--{setting.name}={KEYS[form]}"], {}), Refused):
+        if isinstance(command := parse([f"--{setting.name}={KEYS[form]}"], {}), RefuseCommandLine):
             texts += command.lines
         texts += [*capsys.readouterr(), log.getvalue().decode()]
         leaks += [f"{setting.name}: {text!r}" for text in texts if MARKER in text.lower()]

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from actcd.cli.serve.arguments import Refused, RunOldProxy, RunServer, parse
+from actcd.cli.serve.arguments import RefuseCommandLine, RunOldProxy, RunServer, parse
 from actcd.config.load import SystemInfo
 from actcd.config.protections import Request
 from actcd.config.schema import DECLARED, NO_PASSWORD_FILE
@@ -23,7 +23,7 @@ def started(text, *flags, host_name="a", **environ):
 
 def refusal(*arguments, **environ):
     command = started(*arguments, **environ)
-    assert isinstance(command, Refused), command
+    assert isinstance(command, RefuseCommandLine), command
     assert all(len(line) <= 240 for line in command.lines), "two lines of a terminal"
     return "\n".join(command.lines)
 
@@ -202,5 +202,5 @@ def test_a_misspelt_protection_is_refused_also_in_json_that_is_no_yaml(name, enc
 
     assert isinstance(parsed(), RunServer)
     refusal = parsed(**{"client-transport-security": {"client-cert-autth": True}})
-    assert isinstance(refusal, Refused)
+    assert isinstance(refusal, RefuseCommandLine)
     assert "client-cert-autth is ignored" in "".join(refusal.lines)

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from actcd.config.rotation import Rotation
-from actcd.daemon.logging.rotation import RotatingFile
-from actcd.extensions.rotating_file import RotatedFile
+from actcd.daemon.logging.rotation import MemberLogFile
+from actcd.extensions.rotating_file import AuditLogFile
 from actcd.files import log_file
 from actcd.files.log_file import LogFile
 from tests.support.linux import needs_linux
@@ -23,10 +23,10 @@ HALF = b"x" * (LIMIT // 2 - 1) + b"\n"
 
 def members_log(path):
     times = (datetime(2026, 1, 1, tzinfo=UTC) + timedelta(seconds=each) for each in count())
-    return RotatingFile(path, Rotation(1), times.__next__)
+    return MemberLogFile(path, Rotation(1), times.__next__)
 
 
-ROTATED = {"member": members_log, "audit": lambda path: RotatedFile(path, LIMIT, 4)}
+ROTATED = {"member": members_log, "audit": lambda path: AuditLogFile(path, LIMIT, 4)}
 KINDS = {"plain": LogFile, **ROTATED}
 every_kind = pytest.mark.parametrize("kind", KINDS)
 rotated_kinds = pytest.mark.parametrize("kind", ROTATED)

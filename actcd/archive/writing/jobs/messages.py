@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
     from actcd.archive.format.catalog import Entry
     from actcd.archive.format.layout import AuthVersion, Position, Stamp
-    from actcd.archive.timelines.writer_lock import Progress
+    from actcd.archive.timelines.writer_lock import WriterProgress
     from actcd.archive.writing.options import Status
     from actcd.archive.writing.recognition import Landmarks, Tip
     from actcd.archive.writing.recorder import Cut
@@ -91,7 +91,7 @@ class Displaced:
 class Release(NamedTuple):
     """To LockActor: the session has ended. Release the lock, and look for the store's timeline again."""
 
-    progress: Progress
+    progress: WriterProgress
     is_broken: bool = False
     """Whether the store needs a new timeline even if it continues this one."""
     is_last: bool = False

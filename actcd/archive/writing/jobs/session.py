@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from actcd.archive.errors import ArchiveError, BrokenTimeline
 from actcd.archive.format.catalog import AUTH
 from actcd.archive.format.layout import CLOCK_BEHIND_MS_MAX, AuthMark, Stamp
-from actcd.archive.timelines.writer_lock import Progress
+from actcd.archive.timelines.writer_lock import WriterProgress
 from actcd.archive.writing.events import Received
 from actcd.archive.writing.jobs import messages as m
 from actcd.archive.writing.jobs.auth import AuthActor
@@ -122,9 +122,9 @@ class Session:
         return self._recorder.is_flushed
 
     @property
-    def progress(self) -> Progress:
+    def progress(self) -> WriterProgress:
         """The end of the timeline, for its lock."""
-        return Progress(self._uploaded_revision, self._complete_ms, self._position, self._auth)
+        return WriterProgress(self._uploaded_revision, self._complete_ms, self._position, self._auth)
 
     def status(self) -> Status:
         """Return the state of the timeline."""

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Final, final
 
 from actcd.actors.runtime.actor import NodeActor
 from actcd.archive.errors import BrokenTimeline, OtherHistory
-from actcd.archive.timelines.identity import Refused
-from actcd.archive.timelines.writer_lock import Progress
+from actcd.archive.timelines.identity import UnusableArchive
+from actcd.archive.timelines.writer_lock import WriterProgress
 from actcd.archive.writing.error_log import ErrorLog
 from actcd.archive.writing.events import Received
 from actcd.archive.writing.jobs import messages as m
@@ -55,9 +55,9 @@ class WriterActor(NodeActor[object]):
         self._lock_source = Borrowed(world.source)
         self._session: Session | None = None
         self._number = 0
-        self._progress = Progress()
+        self._progress = WriterProgress()
         self._is_broken = self._is_stopping = False
-        self._refusal: Refused | None = None
+        self._refusal: UnusableArchive | None = None
         self._idle = Status()
         """The state when the last session ended, or another writer was last seen."""
         self._lag_from_ms = world.clocks().monotonic_ms
@@ -87,7 +87,7 @@ class WriterActor(NodeActor[object]):
             case m.Displaced():
                 self._is_broken = False
                 self._close()
-            case m.Failed(error=Refused() as refusal):
+            case m.Failed(error=UnusableArchive() as refusal):
                 self._refusal = refusal
                 self._stop()
             case m.Failed(error=BrokenTimeline()) if self._session is not None:
@@ -148,7 +148,7 @@ class WriterActor(NodeActor[object]):
     def _fail(self, session: Session, failed: m.Failed) -> None:
         """Record the failure of a job. End the session if the store has changed, or another writer may do better."""
         error = failed.error
-        if isinstance(error, Refused):
+        if isinstance(error, UnusableArchive):
             self._refusal = error
             self._stop()
         elif isinstance(error, OtherHistory | Uncomparable):
@@ -167,7 +167,7 @@ class WriterActor(NodeActor[object]):
             self._lock_source.close()
             self._world.host.later(STOP_S, self.actor_ref, m.Stop(is_overdue=True))
             if self._session is None:
-                self._lock.tell(m.Release(Progress(), is_last=True))
+                self._lock.tell(m.Release(WriterProgress(), is_last=True))
             else:
                 self._session.end()
 
@@ -177,7 +177,7 @@ class WriterActor(NodeActor[object]):
         if session is not None:
             session.close()
             self._idle, self._lag_from_ms = session.status()._replace(writing=False), self._world.clocks().monotonic_ms
-            self._progress = Progress()
+            self._progress = WriterProgress()
             self._lock.tell(m.Release(session.progress, self._is_broken, self._is_stopping))
 
     @override

@@ -7,9 +7,9 @@ from actcd.archive.buckets.objects import Bucket
 from actcd.archive.format.catalog import AUTH, BASE, CHANGES, Catalog, Entry
 from actcd.archive.format.layout import Position
 from actcd.archive.moments import show_moment
-from actcd.archive.timelines.claims import Claim, Claims, Progress
+from actcd.archive.timelines.claims import Claim, Claims, WriterProgress
 from actcd.archive.timelines.lineage import candidates, choice_needed, lines_of
-from actcd.archive.timelines.origin import Origin, origin_path
+from actcd.archive.timelines.origin import TimelineOrigin, origin_path
 
 
 def segment(kind, revision, time_ms):
@@ -17,17 +17,17 @@ def segment(kind, revision, time_ms):
 
 
 def origin(ends=None, began_ms=100, **fields):
-    return Origin(began_ms, Position(4, 1), ends or {}, 1, **fields)
+    return TimelineOrigin(began_ms, Position(4, 1), ends or {}, 1, **fields)
 
 
 def lines(*timelines):
-    """Each timeline is a list of its segments, and perhaps its Origin and the Progress in its lock."""
+    """Each timeline is a list of its segments, and perhaps its TimelineOrigin and the WriterProgress in its lock."""
     objects, entries = Bucket(MemoryStore(), "memory:"), []
     for number, contents in enumerate(timelines, 1):
         for each in contents:
-            if isinstance(each, Origin):
+            if isinstance(each, TimelineOrigin):
                 objects.put(origin_path(number), each.encode())
-            elif isinstance(each, Progress):
+            elif isinstance(each, WriterProgress):
                 Claims(objects, number).write(Claim(progress=each))
             else:
                 entries.append(each._replace(timeline=number))
@@ -49,10 +49,10 @@ LATER = segment(BASE, 2, 100)
         pytest.param([*FIRST, origin(began_ms=5)], (5, 30, 30, 30), id="an origin before the oldest base"),
         pytest.param([*FIRST, origin(began_ms=25)], (20, 30, 30, 30), id="an origin after the oldest base"),
         pytest.param([origin(began_ms=5)], (5, 0, 0, 5), id="only an origin"),
-        pytest.param([*FIRST, Progress(3, 50)], (20, 50, 50, 50), id="a lock that confirms the last revision"),
-        pytest.param([*FIRST, Progress(2, 25)], (20, 30, 30, 30), id="a lock behind the segments"),
-        pytest.param([*FIRST, Progress(4, 50)], (20, 30, 50, 50), id="a lock that names a lost revision"),
-        pytest.param([Progress(4, 50)], (50, 0, 50, 50), id="only a lock"),
+        pytest.param([*FIRST, WriterProgress(3, 50)], (20, 50, 50, 50), id="a lock that confirms the last revision"),
+        pytest.param([*FIRST, WriterProgress(2, 25)], (20, 30, 30, 30), id="a lock behind the segments"),
+        pytest.param([*FIRST, WriterProgress(4, 50)], (20, 30, 50, 50), id="a lock that names a lost revision"),
+        pytest.param([WriterProgress(4, 50)], (50, 0, 50, 50), id="only a lock"),
     ],
 )
 def test_the_times_of_a_timeline_follow_from_its_objects(contents, times_ms):
@@ -76,7 +76,7 @@ RESTORED = {"is_restored": True}
         pytest.param([FIRST], [LATER, origin({1: 29}, **RESTORED)], "two stores", id="the first went on"),
         pytest.param([FIRST], [LATER, origin(**RESTORED)], "two stores", id="the first was unknown"),
         pytest.param(
-            [[*FIRST, Progress(4, 31)]], [LATER, origin({1: 30}, **RESTORED)], "two stores", id="its lock went on"
+            [[*FIRST, WriterProgress(4, 31)]], [LATER, origin({1: 30}, **RESTORED)], "two stores", id="its lock went on"
         ),
         pytest.param(
             [FIRST, FIRST], [LATER, origin({1: 30, 2: 29}, **RESTORED)], "two stores", id="the second went on"

@@ -10,7 +10,7 @@ from actcd.archive.format.layout import Stamp
 from actcd.archive.timelines.lineage import lines_of
 from actcd.archive.timelines.pruning import plan_pruning, prune
 from actcd.archive.timelines.retention import DAY_MS, HOUR_MS, Policy
-from actcd.archive.timelines.writer_lock import Progress, WriterLock
+from actcd.archive.timelines.writer_lock import WriterLock, WriterProgress
 from tests.support.archives import BEGAN_MS, Source
 
 NOW_MS = BEGAN_MS // DAY_MS * DAY_MS
@@ -176,7 +176,7 @@ def test_a_date_far_ahead_removes_nothing_recent_while_any_timeline_has_a_writer
         lock = WriterLock(objects, number, "writer", "process")
         assert lock.take(0)
         if number != held:
-            lock.release(1, Progress())
+            lock.release(1, WriterProgress())
     pruned(objects, Policy(), NOW_MS + 3650 * DAY_MS, only=only)
     assert left(objects, bases) == ([0, 1] if held else [1])
 

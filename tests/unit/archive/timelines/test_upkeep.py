@@ -23,7 +23,7 @@ from actcd.archive.format.layout import (
     Stamp,
 )
 from actcd.archive.format.segment_writer import SegmentWriter
-from actcd.archive.timelines.identity import Refused, ensure_archive, keep_archive, read_identity
+from actcd.archive.timelines.identity import UnusableArchive, ensure_archive, keep_archive, read_identity
 from actcd.archive.timelines.upkeep import (
     GROWTH_BYTES_MIN,
     HOUR_MS,
@@ -35,7 +35,7 @@ from actcd.archive.timelines.upkeep import (
     merges,
     superseded,
 )
-from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, Progress, read_claim
+from actcd.archive.timelines.writer_lock import RENEW_S, STALE_S, WriterProgress, read_claim
 from actcd.core.mvcc.record import encode_key_only
 from tests.support.segments import segment_in
 from tests.unit.archive.timelines.writer_locks import locks, takes
@@ -182,7 +182,7 @@ def test_an_archive_belongs_to_one_cluster(objects):
     assert ensure_archive(objects, 0xABC, "2026")
     assert not ensure_archive(objects, 0xABC, "2027")
     assert read_identity(objects) == (1, "abc", "2026")
-    with pytest.raises(Refused, match="archive of cluster abc, and this is cluster def: choose another"):
+    with pytest.raises(UnusableArchive, match="archive of cluster abc, and this is cluster def: choose another"):
         ensure_archive(objects, 0xDEF, "2027")
 
 
@@ -193,7 +193,7 @@ def test_the_slower_of_two_clusters_that_create_an_archive_is_refused(objects):
         objects.put_new(path, data)
 
     objects.put_new = put_second
-    with pytest.raises(Refused, match="archive of cluster abc, and this is cluster def"):
+    with pytest.raises(UnusableArchive, match="archive of cluster abc, and this is cluster def"):
         ensure_archive(objects, 0xDEF, "2026")
 
 
@@ -218,7 +218,7 @@ def test_an_identity_that_can_be_neither_read_nor_created_is_an_error(tmp_path):
 @pytest.mark.parametrize("data", [b"", b"[]", b'{"format": "x"}', b'{"format": 2, "cluster_id": "1", "created": ""}'])
 def test_an_unknown_archive_is_not_touched(objects, data):
     objects.put("archive.json", data)
-    with pytest.raises(Refused, match=r"is damaged or not that|use a newer version"):
+    with pytest.raises(UnusableArchive, match=r"is damaged or not that|use a newer version"):
         ensure_archive(objects, 1, "2026")
     assert objects.get("archive.json") == data
 
@@ -227,12 +227,12 @@ def test_another_writer_waits_until_the_lock_is_stale(objects):
     first, second = locks(objects, "one", "two")
     assert takes(first, 0)
     for now_s in range(21):
-        assert first.keep(now_s, Progress())
+        assert first.keep(now_s, WriterProgress())
         assert not takes(second, now_s)
     assert not takes(second, 20 + STALE_S - 1)
     assert takes(second, 20 + STALE_S)
-    assert not first.keep(20 + STALE_S, Progress()), "it was paused, and notices the other writer"
-    second.release(60, Progress(7, 1234))
+    assert not first.keep(20 + STALE_S, WriterProgress()), "it was paused, and notices the other writer"
+    second.release(60, WriterProgress(7, 1234))
     assert takes(first, 60)
     assert read_claim(objects, 1).progress[:2] == (7, 1234), "the end of the timeline stays known"
 
@@ -241,10 +241,10 @@ def test_segments_renew_the_lock(objects):
     first, second = locks(objects, "one", "two")
     assert takes(first, 0)
     for now_s in range(60):
-        assert first.keep(now_s, Progress(10 + now_s, 1))
+        assert first.keep(now_s, WriterProgress(10 + now_s, 1))
         assert not takes(second, now_s, 10 + now_s, 100), "it is behind, but advances"
     assert read_claim(objects, 1).renewals == 2, "one renewal shows that the object can be replaced"
-    assert first.keep(59 + RENEW_S, Progress(69, 1))
+    assert first.keep(59 + RENEW_S, WriterProgress(69, 1))
     assert read_claim(objects, 1).renewals == 3
 
 
@@ -252,9 +252,9 @@ def test_a_restarted_writer_replaces_itself_at_once(objects):
     before, after = locks(objects, "one", "one")
     assert takes(before, 0)
     assert takes(after, 0)
-    assert not before.keep(1, Progress())
-    before.release(1, Progress())
-    assert after.keep(1, Progress())
+    assert not before.keep(1, WriterProgress())
+    before.release(1, WriterProgress())
+    assert after.keep(1, WriterProgress())
     assert not takes(before, 2), "it does not take the lock back"
 
 
@@ -263,8 +263,8 @@ def test_a_writer_is_replaced_when_the_archive_stands_still_behind_the_store(obj
     assert takes(first, 0)
     assert not takes(second, 10, 19, 19), "the store is idle"
     assert [takes(second, now_s, 19, 20) for now_s in (11, 12.9, 13)] == [False, False, True]
-    assert not first.keep(13, Progress())
-    second.release(14, Progress())
+    assert not first.keep(13, WriterProgress())
+    second.release(14, WriterProgress())
     assert takes(first, 14)
     assert [takes(second, now_s, 20, 21) for now_s in (15, 18, 19)] == [False, False, True], "it announces more time"
 

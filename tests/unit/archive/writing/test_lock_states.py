@@ -3,11 +3,11 @@
 import pytest
 
 from actcd.archive.format.layout import Position
-from actcd.archive.timelines.origin import Origin
+from actcd.archive.timelines.origin import TimelineOrigin
 from actcd.archive.timelines.writer_lock import STALE_S
 from actcd.archive.writing.lock_states import Lag, Memory, Rival, RivalWatch
 
-ORIGIN = Origin(100_000, Position(), {})
+ORIGIN = TimelineOrigin(100_000, Position(), {})
 
 
 def test_a_store_does_not_wait_if_no_lock_is_held():

@@ -5,7 +5,7 @@ import pytest
 from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import IDENTITY
 from actcd.archive.timelines.identity import Identity
-from actcd.archive.timelines.writer_lock import Progress, WriterLock
+from actcd.archive.timelines.writer_lock import WriterLock, WriterProgress
 from actcd.archive.writing.takeover import predecessor_in
 from tests.support.archives import Source
 
@@ -27,7 +27,7 @@ def test_only_its_own_seats_succeed_a_cluster_whose_idle_writer_lives(lives_s, o
     def sleep(length_s):
         slept.append(length_s)
         if sum(slept) < lives_s:
-            lock.keep(sum(slept), Progress())
+            lock.keep(sum(slept), WriterProgress())
 
     assert predecessor_in(source.objects, on_seats, sleep) == (((OWNER,), 2, ()) if succeeds else None)
     assert sum(slept) <= 30

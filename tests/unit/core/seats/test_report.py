@@ -11,7 +11,7 @@ from actcd.core.seats.failing_extensions import FailingExtension
 from actcd.core.seats.leader_step import Remove
 from actcd.core.seats.memory import AGREED_S, SILENT_S
 from actcd.core.seats.own_step import Begin, MoveAside, Wait
-from actcd.core.seats.recovery import Refused, check_held, check_rejoin, plan_recovery, plan_restore
+from actcd.core.seats.recovery import RecoveryRefused, check_held, check_rejoin, plan_recovery, plan_restore
 from actcd.core.seats.report import Report, State, decode_answer, encode_report
 from actcd.core.seats.status import status
 from actcd.daemon.seats.folder import Ids, SeatFolder
@@ -152,9 +152,9 @@ def test_no_command_gives_up_data_beside_unreadable_seats(unreadable):
     assert plan_restore("a", silent.survey)
     survey = silent.where("bc", unreadable).survey
     for check in (plan_recovery, plan_restore, lambda name, survey: check_held(name, survey, survey)):
-        with pytest.raises(Refused, match="the report of b cannot be read"):
+        with pytest.raises(RecoveryRefused, match="the report of b cannot be read"):
             check("a", survey)
-    with pytest.raises(Refused, match="may still be needed"):
+    with pytest.raises(RecoveryRefused, match="may still be needed"):
         check_rejoin("a", status(survey, None))
 
 

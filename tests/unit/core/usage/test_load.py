@@ -4,17 +4,30 @@ from random import Random
 
 import pytest
 
-from actcd.core.usage.load import ROWS_MAX, SAMPLES_PER_TICK, Load, Origin, Sampler, host_of, prefix_of, with_other_work
+from actcd.core.usage.load import (
+    ROWS_MAX,
+    SAMPLES_PER_TICK,
+    Load,
+    RequestOrigin,
+    Sampler,
+    host_of,
+    prefix_of,
+    with_other_work,
+)
 
 
 def test_a_late_heavy_client_is_first_among_many_light_ones():
     load = Load()
     for number in range(5000):
         load.add(
-            Origin(f"u{number}", f"10.0.{number // 250}.{number % 250}:1", "Put", b"/%d/a" % number), 1, 1e-3, 9, 9
+            RequestOrigin(f"u{number}", f"10.0.{number // 250}.{number % 250}:1", "Put", b"/%d/a" % number),
+            1,
+            1e-3,
+            9,
+            9,
         )
         if number > 3000 and not number % 100:
-            load.add(Origin("scanner", "[::1]:5", "Range", b"/big/"), 1, 0.5, 9, 9)
+            load.add(RequestOrigin("scanner", "[::1]:5", "Range", b"/big/"), 1, 0.5, 9, 9)
     assert max(map(len, load._tables.values())) <= 4 * ROWS_MAX
     first = {row.table: row for row in reversed(load.rows())}
     assert [first[table].name for table in ("users", "addresses", "prefixes")] == [b"scanner", b"::1", b"/big/"]
@@ -35,15 +48,15 @@ def test_many_requests_are_sampled_and_few_are_all_measured():
 
 def test_a_scanner_has_more_processor_time_than_the_writers_that_wait_for_it():
     load = Load()
-    load.add(Origin("writers", "a:1", "Txn", None), 999, 99.0, 3_000_000, 9)
-    load.add(Origin("scanner", "b:1", "Range", None), 1, 1.0, 0, 9, 0.6)
+    load.add(RequestOrigin("writers", "a:1", "Txn", None), 999, 99.0, 3_000_000, 9)
+    load.add(RequestOrigin("scanner", "b:1", "Range", None), 1, 1.0, 0, 9, 0.6)
     users = {row.name: row.processor_s for row in with_other_work(load.rows(), 1.0) if row.table == "users"}
     assert users == pytest.approx({b"scanner": 0.6, b"writers": 0.4}, abs=0.001)
 
 
 def test_a_single_client_is_not_charged_with_the_work_for_other_members():
     load = Load()
-    load.add(Origin("probe", "a:1", "Range", None), 1, 0.5, 9, 9)
+    load.add(RequestOrigin("probe", "a:1", "Range", None), 1, 0.5, 9, 9)
     methods = {row.name: row.processor_s for row in with_other_work(load.rows(), 0.9) if row.table == "methods"}
     assert methods == pytest.approx({b"Range": 0, b"(unattributed)": 0.9}, abs=0.001)
 

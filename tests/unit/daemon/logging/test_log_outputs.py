@@ -20,7 +20,7 @@ from actcd.config.rotation import Rotation, parse_rotation
 from actcd.config.schema import Logging
 from actcd.daemon.logging.journal import JournalStream, entry
 from actcd.daemon.logging.logger import LogStream, make_logger, open_stream
-from actcd.daemon.logging.rotation import RotatingFile, clean_up
+from actcd.daemon.logging.rotation import MemberLogFile, clean_up
 from tests.support.linux import needs_linux
 
 if TYPE_CHECKING:
@@ -67,7 +67,7 @@ def test_rotation_that_makes_no_sense_is_refused(text: str, refusal: str) -> Non
 def test_a_full_file_is_renamed(tmp_path: Path) -> None:
     """No line is split or lost. The old file's name has the time in UTC, and the new file has the same mode."""
     path = tmp_path / "sub" / "etcd.log"
-    file = RotatingFile(path, Rotation(1), lambda: NOON)
+    file = MemberLogFile(path, Rotation(1), lambda: NOON)
     path.chmod(0o640)
     line = b"x" * (MB // 2 - 1) + b"\n"
     for _ in range(3):
@@ -78,7 +78,7 @@ def test_a_full_file_is_renamed(tmp_path: Path) -> None:
     assert sorted(path.parent.iterdir()) == [old, path]
     assert (old.read_bytes(), path.read_bytes()) == (line * 2, line)
     assert path.stat().st_mode & 0o777 == 0o640
-    again = RotatingFile(path, Rotation(1), lambda: NOON + timedelta(seconds=1))
+    again = MemberLogFile(path, Rotation(1), lambda: NOON + timedelta(seconds=1))
     again.write(line * 2)
     again.close()
     assert len(list(path.parent.iterdir())) == 3, "existing lines count after a restart"
@@ -87,7 +87,7 @@ def test_a_full_file_is_renamed(tmp_path: Path) -> None:
 def test_local_time_and_compression(tmp_path: Path) -> None:
     """On request, the old file's name has the local time, and gzip compresses it."""
     path = tmp_path / "log"
-    file = RotatingFile(path, Rotation(1, local_time=True, compress=True), lambda: NOON)
+    file = MemberLogFile(path, Rotation(1, local_time=True, compress=True), lambda: NOON)
     file.write(b"first\n" * 180_000)
     file.write(b"second\n")
     file.close()
@@ -125,7 +125,7 @@ def test_old_files_are_removed(tmp_path: Path, rotation: Rotation, kept: set[int
 def test_new_files_stay_after_the_date_was_set_back(tmp_path: Path) -> None:
     """Files with a date that is still to come would otherwise be the newest for years, and each new one would go."""
     path, rotation, now = tmp_path / "etcd.log", Rotation(1, backups_max=2), [0]
-    file = RotatingFile(path, rotation, lambda: NOON + timedelta(hours=now[0]))
+    file = MemberLogFile(path, rotation, lambda: NOON + timedelta(hours=now[0]))
     for number, hour in enumerate((0, 30_000, 30_001, 1, 2, 3)):
         now[0] = hour
         file.write(b"%d" % number * MB)
@@ -149,7 +149,7 @@ def test_the_logger_rotates_where_asked(tmp_path: Path) -> None:
     for number in range(6):
         log.info("x" * (MB // 2), number=number)
     (stream,) = opened
-    assert isinstance(stream, RotatingFile)
+    assert isinstance(stream, MemberLogFile)
     stream.close()
     assert len(list(tmp_path.iterdir())) <= 3
     assert json.loads(path.read_bytes().splitlines()[-1])["number"] == 5
@@ -235,7 +235,7 @@ def test_without_a_journal(journal: socket.socket, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("call", "error"), [("shutil.copyfileobj", OSError), ("threading.Thread.start", RuntimeError)])
 def test_without_space_or_a_thread_an_old_file_stays_uncompressed(tmp_path, monkeypatch, call, error):
-    file = RotatingFile(tmp_path / "log", Rotation(1, compress=True), lambda: NOON)
+    file = MemberLogFile(tmp_path / "log", Rotation(1, compress=True), lambda: NOON)
     monkeypatch.setattr(call, Mock(side_effect=error))
     file.write(bytes(MB))
     file.write(b"\n")
