@@ -76,7 +76,9 @@ def story(server: Server) -> list[object]:
         told.append(client.json())
     with opened(server, "/v3/watch") as client:
         client.send(b"nonsense")
-        told.append(client.json())
+        error = client.json()
+        assert error["error"] == error["message"] != ""
+        told.append(error | {"error": "", "message": ""})  # each server has the texts of its own parser
     with connect(server.endpoint) as client_of_all:
         client_of_all.lease.LeaseGrant(rpc_pb2.LeaseGrantRequest(ID=5, TTL=100))
     with opened(server, "/v3/lease/keepalive") as client:

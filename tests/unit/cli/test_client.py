@@ -35,9 +35,8 @@ def given_by(arguments: list[str], **environ: str) -> Invocation:
 
 def test_the_names_are_known_before_anything_is_loaded() -> None:
     """A start decides by these names which modules to load, of the client or of the server."""
-    offered = {
-        each.name for module in MODULES.values() for each in import_module(f"actcd.cli.client.{module}").COMMANDS
-    }
+    modules = {"actcd.cli.archive" if name == "archive" else f"actcd.cli.client.{name}" for name in MODULES.values()}
+    offered = {each.name for module in modules for each in import_module(module).COMMANDS}
     assert offered == COMMANDS.keys() == MODULES.keys() - {"compact"}
     assert {name for option in GLOBAL for name in (option.name, option.short) if name} == GLOBAL_FLAGS
     assert MODULES.keys() & TOOL_NAMES == {"defrag"}
