@@ -13,7 +13,7 @@ from actcd.core.seats.memory import AGREED_S, SILENT_S
 from actcd.core.seats.own_step import Begin, MoveAside, Wait
 from actcd.core.seats.recovery import RecoveryRefused, check_held, check_rejoin, plan_recovery, plan_restore
 from actcd.core.seats.report import Report, State, decode_answer, encode_report
-from actcd.core.seats.status import status
+from actcd.core.seats.status import status, why_not_stop
 from actcd.daemon.seats.folder import Ids, SeatFolder
 from tests.unit.core.seats.scene import CLUSTER, LEADERLESS, LOG, SILENT, Scene, member, seat
 
@@ -156,6 +156,15 @@ def test_no_command_gives_up_data_beside_unreadable_seats(unreadable):
             check("a", survey)
     with pytest.raises(RecoveryRefused, match="may still be needed"):
         check_rejoin("a", status(survey, None))
+
+
+def test_no_recovery_is_advised_beside_an_unreadable_seat(unreadable):
+    silent = Scene().where("a", log=LEADERLESS).where("bc", SILENT)
+    for scene, may_be_lost in ((silent, True), (silent.where("b", unreadable), False)):
+        found = status(scene.survey, None)
+        for text in (scene.own("a").reason, found.waiting, why_not_stop("b", found)):
+            assert ("cluster recover" in text, "one release at a time" in text) == (may_be_lost, not may_be_lost)
+        assert ("has no leader" in why_not_stop("b", found)) == may_be_lost
 
 
 @pytest.mark.parametrize("stored", [b"", b"\xff\0", b"a note in the words of another release\n"])
