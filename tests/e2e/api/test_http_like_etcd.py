@@ -112,16 +112,21 @@ SAME: Final[dict[str, bytes]] = {
     "a cookie of 100 KB": post("/v3/kv/range", "Cookie: " + "y" * 100_000),
     "body of 2 MB": post("/v3/kv/range", body=padded(2_000_000)),
     "body of 4 MB": post("/v3/kv/range", body=padded(4_000_000)),
-    "no JSON of 3 MB": post("/v3/kv/range", body=b"x" * 3_000_000),
     "message at the limit of a request": post("/v3/kv/range", body=b'{"key":"%b"}' % (b"YWFh" * 524_286)),
     "message above the limit of gRPC": post("/v3/kv/range", body=b'{"key":"%b"}' % (b"YWFh" * 700_000)),
     "put above the limit of a request": post("/v3/kv/put", body=b'{"key":"YQ==","value":"%b"}' % (b"YWFh" * 600_000)),
     "put above the limit of gRPC": post("/v3/kv/put", body=b'{"key":"YQ==","value":"%b"}' % (b"YWFh" * 700_000)),
     "keepalive with much beside it": post("/v3/lease/keepalive", body=b'{"ID":"5","no":"%b"}' % (b"1" * 3_000_000)),
-    "JSON cut off after 3 MB": post("/v3/kv/put", body=b'{"key":"YQ==","value":"' + b"YWFh" * 700_000),
-    "JSON broken after 3 MB": post("/v3/kv/put", body=b'{"key":"YQ==","value":"' + b"YWFh" * 700_000 + b'"]'),
-    "bad base64 of 3 MB": post("/v3/kv/put", body=b'{"key":"YQ==","value":"' + b"YWFh" * 700_000 + b'!"}'),
 }
+LARGE_PUT: Final = b'{"key":"YQ==","value":"' + b"YWFh" * 700_000
+MALFORMED: Final[dict[str, tuple[bytes, bytes]]] = {
+    "no JSON of 3 MB": (post("/v3/kv/range", body=b"x" * 3_000_000), b"invalid JSON: Expecting value"),
+    "JSON cut off after 3 MB": (post("/v3/kv/put", body=LARGE_PUT), b"invalid JSON: Unterminated string"),
+    "JSON broken after 3 MB": (post("/v3/kv/put", body=LARGE_PUT + b'"]'), b"invalid JSON: Expecting ',' delimiter"),
+    "bad base64 of 3 MB": (post("/v3/kv/put", body=LARGE_PUT + b'!"}'), b"illegal base64 data: Only base64 data"),
+}
+"""Requests whose responses differ only in the parser's text, and how actcd's text begins."""
+ERROR_TEXT: Final = re.compile(rb'"(error|message)":"[^"]*"')
 
 
 class Own(NamedTuple):
@@ -241,6 +246,17 @@ def test_handwritten_requests_get_etcds_answers(server: Server, etcd: Server) ->
         if theirs != ours:
             different.append(f"{name}\n  etcd:  {str(theirs)[:500]}\n  actcd: {str(ours)[:500]}")
     assert not different, "\n".join(different)
+    alive(server)
+
+
+def test_malformed_bodies_get_etcds_answers_with_pythons_texts(server: Server, etcd: Server) -> None:
+    for name, (sent, text) in MALFORMED.items():
+        theirs, ours = ask(etcd, sent), ask(server, sent)
+        assert theirs is not None, name
+        assert ours is not None, name
+        assert ours.body.startswith(b'{"error":"' + text), name
+        bare = [each._replace(body=ERROR_TEXT.sub(rb'"\1"', each.body)) for each in (theirs, ours)]
+        assert bare[0] == bare[1], name
     alive(server)
 
 
