@@ -44,15 +44,15 @@ def test_ranges_are_those_of_a_sorted_set(shape):
 
 @pytest.mark.parametrize("shape", SHAPES)
 def test_each_copy_keeps_the_rows_of_its_keys(shape):
-    """Rows that do not fit a slot are empty."""
+    """A row is unknown, a pointer, or a pointer with its hint."""
     random, sets = Random(1), [(SortedKeys(has_rows=True), {})]
     for _ in range(25):
         keys, model = random.choice(sets[-2:])
         for key in [SHAPES[shape](random) for _ in range(200)] + random.sample(list(model), len(model) // 20):
             assert keys.row(key) == model.get(key)
-            row = random.randbytes(random.choice([19, 31, 32]))
+            row = random.randbytes(random.choice([0, 19, 31]))
             keys.put(keys.locate(key), key, row)
-            model[key] = row if len(row) < 32 else b""
+            model[key] = row
         sets.append((keys.copy(), model.copy()))
         removed = sorted(model)[random.randrange(len(model)) :][: random.choice([1, 300])]
         keys.remove_all(removed)
