@@ -7,6 +7,10 @@ large ones.
 
 from typing import Final
 
+from actcd.core.mvcc.key_encoding import LAYOUT
+
+BLOCK_BYTES_KEY: Final = LAYOUT + b"block"
+"""The row that keeps the size for the next start. Without it, the size is the smallest."""
 BLOCK_BYTES_MIN: Final = 2 << 10
 BLOCK_BYTES_MAX: Final = 64 << 10
 KEYS_PER_BLOCK: Final = 8
