@@ -293,11 +293,11 @@ def test_an_expiry_without_space_for_its_tombstones_waits(tmp_path: Path) -> Non
         settings = {**SHORT_TIMEOUTS, "data-dir": str(disk / "data")}
         with running(Server(actcd(), tmp_path / "server", settings)) as server, connect(server.endpoint) as client:
             lease = client.lease.LeaseGrant(rpc_pb2.LeaseGrantRequest(TTL=500), timeout=CALL_TIMEOUT_S).ID
-            for _ in range(10):
+            for _ in range(8):  # more keys would change the size of blocks, which empties LevelDB's log
                 puts = [{"request_put": {"key": b"full/" + os.urandom(5000), "lease": lease}} for _ in range(100)]
                 client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
             # A pending batch would release the reserve, which the ballast would then take. Each key is in two rows.
-            wait_for(lambda: logs_bytes(server.data_dir / "member" / "db") > 1000 * 2 * 5000, 30.0, "all are written")
+            wait_for(lambda: logs_bytes(server.data_dir / "member" / "db") > 800 * 2 * 5000, 30.0, "all are written")
             os.kill(server.pid, signal.SIGSTOP)  # so would its check of the free space
             ballast = fill(disk)
             os.kill(server.pid, signal.SIGCONT)
