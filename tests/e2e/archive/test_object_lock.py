@@ -94,7 +94,10 @@ def test_an_archive_behind_delete_markers_and_new_versions_is_restored_as_the_pa
         script = re.sub(r"2026\S+", moment, script).replace("backups", BUCKET)
         copy, verify, restore = map(shlex.split, script.replace("rescued", str(tmp_path / "rescued")).splitlines())
         subprocess.run([RCLONE, *copy[1:]], check=True, timeout=PATIENCE_S)
-        for command in (verify, [*restore, "--yes", f"--config-file={seat.file}"]):
+        restore += ["--yes", f"--config-file={seat.file}"]
+        refused = run_command(restore[1:], dict(os.environ), PATIENCE_S)
+        (from_cluster,) = re.findall(r"--from-cluster=\w+", refused.stderr)
+        for command in (verify, [*restore, from_cluster]):
             done = run_command(command[1:], dict(os.environ), PATIENCE_S)
             assert done.returncode == 0, done
         assert seats.values("a") == {"/orders/tea": b"paid"}
