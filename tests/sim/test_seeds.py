@@ -30,15 +30,15 @@ yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
     "cache-is-durable": 8,
-    "checkpoint-before-commit": 2,
-    "entries-behind-snapshot": 10,
-    "hang-at-second-snapshot": 11,
+    "checkpoint-before-commit": 4,
+    "entries-behind-snapshot": 7,
+    "hang-at-second-snapshot": 2,
     "header-of-the-newest": 5,
     "keep-received-snapshots": 6,
     "live-keys-last": 22,
     "overtake-checkpoints": 2,
     "read-without-quorum": 3,
-    "renew-revoked-leases": 2,
+    "renew-revoked-leases": 1,
     "revive-deleted-keys": 5,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
