@@ -12,6 +12,7 @@ from actcd.client.drivers.blocking_channel import WAIT_S_MAX, Channel
 from actcd.client.drivers.blocking_job import Job, JobFunction
 from actcd.client.drivers.blocking_shield import Shield, Shielded
 from actcd.client.drivers.system import now
+from actcd.client.forks import let_thread_settle
 from actcd.net import dialing
 
 if TYPE_CHECKING:
@@ -168,6 +169,7 @@ class Background:
     def __init__(self, function: Callable[[], None], name: str) -> None:
         self._thread = threading.Thread(target=Context().run, args=(function,), name=name, daemon=True)
         self._thread.start()
+        let_thread_settle()
 
     @property
     def is_running(self) -> bool:
