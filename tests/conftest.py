@@ -33,9 +33,13 @@ import_module("actcd.daemon.process.rlimit").raise_limit_to(4096)
 if len(tempfile.gettempdir()) > 20:
     os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", "/tmp")
 
-# A shell's background processes ignore interrupts, and so would all processes that tests start and interrupt.
+# A shell's background processes ignore SIGINT and SIGQUIT, and nohup ignores SIGHUP. So would all processes that tests
+# start and signal. They do not inherit a handler.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
+for ignored in (signal.SIGHUP, signal.SIGQUIT):
+    if signal.getsignal(ignored) is signal.SIG_IGN:
+        signal.signal(ignored, lambda *_: None)
 
 
 # An example that takes 200 ms on a busy machine is not a bug.
