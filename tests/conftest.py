@@ -33,8 +33,8 @@ import_module("actcd.daemon.process.rlimit").raise_limit_to(4096)
 if len(tempfile.gettempdir()) > 20:
     os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", "/tmp")
 
-# A shell's background processes ignore SIGINT and SIGQUIT, and nohup ignores SIGHUP. So would all processes that tests
-# start and signal. They do not inherit a handler.
+# A shell's background processes ignore SIGINT and SIGQUIT, and nohup ignores SIGHUP. Child processes inherit an ignored
+# signal, but not a handler. So pytest handles these signals, and the processes that tests start get the default action.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 for ignored in (signal.SIGHUP, signal.SIGQUIT):
