@@ -220,10 +220,8 @@ finally:
 def dev_with_suite(folder):
     (folder / "keys.json").write_text('{\n\t"greeting": "hello"\n}', "utf-16")
     command = [*actcd().command, "dev", "--members=1", f"--data={folder}/keys.json", "--", sys.executable, "-c", SUITE]
-    before = signal.signal(signal.SIGINT, signal.default_int_handler)  # an ignored signal would be inherited
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
     with subprocess.Popen(command, **pipes, text=True, start_new_session=True) as dev:
-        signal.signal(signal.SIGINT, before)
         try:
             assert dev.stdout.readline() == "running\n"
             yield dev
