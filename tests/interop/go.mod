@@ -1,7 +1,7 @@
 // Tests of etcd's users, run against an etcd that is given: make interop.
 module actcd/interop
 
-go 1.26.0
+go 1.27.0
 
 replace go.etcd.io/etcd/server/v3 => ./server
 

@@ -1,7 +1,7 @@
 // Kubernetes, whose API server keeps its state in the store under test: make test-programs.
 module actcd/interop/kubernetes
 
-go 1.26.0
+go 1.27.0
 
 require (
 	cel.dev/expr v0.25.1 // indirect

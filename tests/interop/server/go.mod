@@ -1,7 +1,7 @@
 // Takes the place of etcd's module in the tests of others: see embed/embed.go.
 module go.etcd.io/etcd/server/v3
 
-go 1.26.0
+go 1.27.0
 
 require (
 	go.etcd.io/etcd/client/pkg/v3 v3.7.5

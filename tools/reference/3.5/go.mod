@@ -1,7 +1,7 @@
 // etcd, etcdctl and etcdutl 3.5.36, for "make reference".
 module actcd/reference
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	go.etcd.io/etcd/etcdctl/v3
