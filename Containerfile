@@ -3,7 +3,7 @@
 #   podman run -p 127.0.0.1:2379:2379 -v actcd:/var/lib/actcd -e ETCD_ROOT_PASSWORD=... actcd
 # Podman's default format has no health check. With Docker, omit --format.
 # Set flags after the image's name, or ETCD_* variables. It also replaces etcd's and Bitnami's images (docs/migrating.md).
-ARG PYTHON=3.13
+ARG PYTHON=3.14
 
 FROM docker.io/library/python:${PYTHON}-slim AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev

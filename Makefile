@@ -1,4 +1,4 @@
-# All commands use a virtual environment in .venv, which they create with Python 3.11 to 3.15 from the path, or with
+# All commands use a virtual environment in .venv, which they create with Python 3.14 or 3.15 from the path, or with
 # PYTHON=program. This file must work with GNU Make 3.81 and BSD's tools, which macOS has.
 VENV := .venv
 BIN := $(VENV)/bin
@@ -59,7 +59,7 @@ compilable: $(VENV)/dev.stamp ## whether mypyc supports the hot path; takes no t
 types: $(VENV)/dev.stamp ## mypy, for Linux and macOS
 	$(BIN)/mypy
 	$(BIN)/mypy --platform darwin --no-warn-unreachable --follow-imports skip --cache-dir .mypy_cache/darwin \
-		actcd/override.py actcd/files/errors.py actcd/wal/errors.py $$(grep -Rl 'if .*sys\.platform' actcd --include='*.py')
+		actcd/files/errors.py actcd/wal/errors.py $$(grep -Rl 'if .*sys\.platform' actcd --include='*.py')
 
 # Twice the workers reveal races, and timeouts that are too short: make test-busy RUNS=10 ONLY=archive.
 RUNS ?= 3
@@ -104,7 +104,7 @@ test-upgrade: compiled ## data, archives and programs of the previous release; r
 	$(PYTEST) $(PARALLEL) 2 -o faulthandler_timeout=0 --suite=upgrade
 
 test-client: compiled reference ## the Python client with etcd, behind nginx and HAProxy, under gevent, and as a package
-	$(INSTALL) --target build/green eventlet gevent gunicorn nest_asyncio truststore
+	$(INSTALL) --target build/green eventlet gevent gunicorn nest-asyncio2 truststore
 	$(PYTEST) $(PARALLEL) 3 --suite=client
 
 # SCREENSHOTS=docs also renews the pictures in the documents.
@@ -143,7 +143,7 @@ test-image: $(VENV)/dev.stamp $(if $(DOCKER_IMAGE),,build/deploy/bin/helm) $(if 
 	$(AS_ROOT) $(if $(DOCKER_IMAGE),ACTCD_TEST_IMAGE=$(DOCKER_IMAGE),unshare --net --pid --fork --kill-child --mount-proc) \
 		$(PYTEST) -p no:randomly -o cache_dir=build/image/pytest -o faulthandler_timeout=0 --suite=image
 
-# PYTHONS lists versions or interpreters. Python 3.11 gets the oldest dependencies, and the others the newest.
+# PYTHONS lists versions or interpreters. Python 3.14 gets the oldest dependencies, and 3.15 the newest.
 test-pythons: $(VENV)/dev.stamp ## fast and test-e2e with each installed Python
 	$(BIN)/python -m tools.pythons $(PYTHONS) -- $(PYTEST_OPTIONS) $(if $(ONLY),-k '$(ONLY)')
 
@@ -247,7 +247,7 @@ fuzz-wire: $(VENV)/dev.stamp ## EXAMPLES random inputs for HTTP/2, HTTP/1.1 and 
 
 ## Measuring
 
-# Needs Python 3.13 or later. Runs add up until the source changes: make coverage TARGETS=test-disks SCENARIOS=cert.
+# Runs add up until the source changes: make coverage TARGETS=test-disks SCENARIOS=cert.
 TARGETS ?= fast test-e2e
 coverage: $(VENV)/dev.stamp ## the handlers, functions and statements that no test, server or command of CI executes
 	MAKE='$(MAKE)' $(BIN)/python -m tools.coverage $(TARGETS)
@@ -305,7 +305,7 @@ proto: $(VENV)/dev.stamp ## the modules that are generated from .proto files
 # UPGRADE=1 also updates all versions.
 UPGRADE ?=
 lock: $(VENV)/dev.stamp ## update constraints.txt for new dependencies
-	$(BIN)/uv pip compile --quiet --universal --python-version 3.11 --extra dev --group console --group docs --group mutants --group wheels --no-annotate --no-header \
+	$(BIN)/uv pip compile --quiet --universal --python-version 3.14 --extra dev --group console --group docs --group mutants --group wheels --no-annotate --no-header \
 		$(if $(UPGRADE),--upgrade) --output-file constraints.txt pyproject.toml
 	{ echo '# Generated from pyproject.toml by `make lock`; do not edit.'; cat constraints.txt; } > constraints.new
 	mv constraints.new constraints.txt
@@ -329,7 +329,7 @@ $(VENV)/run.stamp $(VENV)/dev.stamp: pyproject.toml constraints.txt $(if $(and $
 incomplete:
 
 reference/%/etcd: tools/reference/%/go.mod tools/reference/%/go.sum
-	@command -v go > /dev/null || { echo "make reference needs Go 1.26 or later"; exit 1; }
+	@command -v go > /dev/null || { echo "make reference needs Go 1.27 or later"; exit 1; }
 	go -C $(<D) build -ldflags='-s -w' -o $(abspath $(@D))/ tool
 	mv $(@D)/server $@
 
@@ -342,7 +342,7 @@ build/programs/bin/patroni:
 	build/programs/bin/python -m pip install --quiet 'patroni[etcd3]' 'psycopg[binary]'
 
 build/torch/bin/torchrun:
-	micromamba create --yes --quiet --prefix build/torch --channel conda-forge python=3.11 pip pytorch-cpu
+	micromamba create --yes --quiet --prefix build/torch --channel conda-forge python=3.14 pip pytorch-cpu
 
 build/azurite/node_modules/.bin/azurite-blob:
 	npm install --prefix build/azurite --no-audit --no-fund azurite@3.35.0

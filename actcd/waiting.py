@@ -9,19 +9,18 @@ from __future__ import annotations
 
 import math
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from threading import Event
 
-T = TypeVar("T")
 
 SIGNAL_POLL_S: Final = 0.5
 """Longest delay of a signal's handler."""
 
 
-def wait_interruptibly(wait: Callable[..., T], expired: type[Exception]) -> T:
+def wait_interruptibly[T](wait: Callable[..., T], expired: type[Exception]) -> T:
     """Call `wait(timeout=SIGNAL_POLL_S)` again whenever it raises *expired*, and return its result."""
     while True:
         with suppress(expired):

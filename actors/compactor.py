@@ -11,7 +11,7 @@ revision counts, with which the operator lets the schedule begin.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple, assert_never, final
+from typing import TYPE_CHECKING, Final, NamedTuple, assert_never, final, override
 
 from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
 from actcd.actors.messages.common import Reply, SoftState, Tick
@@ -24,7 +24,6 @@ from actcd.actors.own_proposals import OwnProposals
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.errors import Compacted, EtcdError, RequestTimeout
 from actcd.core.types import MemberId, Term
-from actcd.override import override
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import CompactionRequest
 

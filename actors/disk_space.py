@@ -10,7 +10,7 @@ others and remain until an operator clears it. Instead, the listeners report it 
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Final, assert_never, final
+from typing import TYPE_CHECKING, Final, assert_never, final, override
 
 from actcd.actors.messages.apply import ReportStoreSize
 from actcd.actors.messages.common import Reply, Tick
@@ -30,7 +30,6 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, SCARCE_GROWTH_BYTES
 from actcd.core.alarms.space_warning import SpaceWarning
 from actcd.core.metrics import Sample
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable

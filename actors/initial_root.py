@@ -8,7 +8,7 @@ and never change a password.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, assert_never, final
+from typing import TYPE_CHECKING, assert_never, final, override
 
 from actcd.actors.messages.apply import ObserveOutcomes
 from actcd.actors.messages.common import SoftState, Tick
@@ -16,7 +16,6 @@ from actcd.actors.messages.raft import ObserveRole, Propose
 from actcd.actors.messages.serve import Completed, ProposalsDropped
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.auth.rules import ROOT_ROLE, ROOT_USER
-from actcd.override import override
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.auth_pb2 import UserAddOptions
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest

@@ -6,12 +6,11 @@ its metrics are missing until the next round.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, assert_never, final
+from typing import TYPE_CHECKING, assert_never, final, override
 
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected, Gather, MetricsMessage, RegisterCollector
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

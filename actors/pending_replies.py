@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from actcd.actors.messages.apply import LocalQuery
 from actcd.actors.messages.raft import QueryRaft
@@ -19,9 +19,6 @@ if TYPE_CHECKING:
     from actcd.core.raft.node import RaftNode
 
 
-T = TypeVar("T")
-
-
 class PendingReplies:
     """The pending requests of one actor, each with a token. Belongs to its thread."""
 
@@ -31,7 +28,7 @@ class PendingReplies:
         self._last_token = 0
         self._waiting: dict[int, Callable[[Any], None]] = {}
 
-    def expect(self, then: Callable[[T], None]) -> int:
+    def expect[T](self, then: Callable[[T], None]) -> int:
         """Return a token for a request. *then* will be called with the reply, for the client's call that asks."""
         self._last_token += 1
         self._waiting[self._last_token] = then if supervision.owner() is None else supervision.bound(then)
@@ -41,22 +38,24 @@ class PendingReplies:
         """Call the function that waits for *token*."""
         self._waiting.pop(token)(outcome)
 
-    def query(self, question: Question[Applier, T], then: Callable[[T], None]) -> None:
+    def query[T](self, question: Question[Applier, T], then: Callable[[T], None]) -> None:
         """Send *question* to ApplyActor, and call *then* with the answer."""
         self._apply.tell(LocalQuery(self.expect(then), question, self._requester))
 
-    def query_raft(self, raft: Address[QueryRaft], question: Question[RaftNode, T], then: Callable[[T], None]) -> None:
+    def query_raft[T](
+        self, raft: Address[QueryRaft], question: Question[RaftNode, T], then: Callable[[T], None]
+    ) -> None:
         """Send *question* to RaftActor, and call *then* with the answer."""
         raft.tell(QueryRaft(self.expect(then), question, self._requester))
 
-    def run_in_worker(self, worker: Address[Work], job: Callable[[], T], then: Callable[[T], None]) -> None:
+    def run_in_worker[T](self, worker: Address[Work], job: Callable[[], T], then: Callable[[T], None]) -> None:
         """Run *job* on the thread of *worker*, and call *then* with its result.
 
         If *job* can raise an EtcdError, *then* has to accept it.
         """
         worker.tell(Work(self.expect(then), job, self._requester))
 
-    def run_for_call(
+    def run_for_call[T](
         self,
         worker: Address[Work],
         job: Callable[[], T],

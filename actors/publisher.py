@@ -9,7 +9,7 @@ of a member that joins fails if the cluster has keys of etcd's v2 API.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, assert_never, final
+from typing import TYPE_CHECKING, assert_never, final, override
 
 from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
 from actcd.actors.messages.common import Reply, SoftState, Tick
@@ -21,7 +21,6 @@ from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.core.apply.v2_keys import V2KeysExist
 from actcd.core.errors import LeaderChanged, TimeoutDueToConnectionLost
 from actcd.core.version import release_of
-from actcd.override import override
 from actcd.proto.membership_pb2 import Attributes, ClusterMemberAttrSetRequest, ClusterVersionSetRequest
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 

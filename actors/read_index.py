@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import heapq
 from math import inf
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.raft import ReadIndex
 
@@ -20,13 +20,12 @@ if TYPE_CHECKING:
     from actcd.actors.messages.serve import ReadIndexResult
     from actcd.actors.runtime.address import Address, Delivery
 
-R = TypeVar("R")
 
 ROUND_RETRY_S: Final = 0.5
 """Time after which a round without a response is requested again (etcd's interval)."""
 
 
-class ReadIndexQueue(Generic[R]):
+class ReadIndexQueue[R]:
     """The pending reads of one actor. Belongs to its thread. All times are monotonic seconds."""
 
     def __init__(

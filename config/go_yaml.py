@@ -127,7 +127,7 @@ def _check_size(content: bytes) -> None:
 def _has_more(loader: _Loader) -> bool:
     try:
         return loader.check_data() and loader.get_data() is not None
-    except (yaml.YAMLError, ValueError, RecursionError):
+    except yaml.YAMLError, ValueError, RecursionError:
         return True
 
 

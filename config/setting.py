@@ -6,7 +6,7 @@ the declarations.  Independent of the sources of values.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.core.secret import Secret
 
@@ -15,7 +15,6 @@ if TYPE_CHECKING:
 
     from actcd.config.value_types import ValueType
 
-T = TypeVar("T")
 
 FILE_KEY_AS_NAME = "="
 """The setting's key in the file equals its flag: the common case."""
@@ -70,7 +69,7 @@ class Setting(NamedTuple):
         return str(self.kind.to_text(self.default)) if self.shown_default is None else self.shown_default
 
 
-def flag(meaning: str, kind: ValueType[T], default: T, *, adds_up: bool = False) -> T:
+def flag[T](meaning: str, kind: ValueType[T], default: T, *, adds_up: bool = False) -> T:
     """Declare a field of a proxy's dataclass as a flag, which has the field's name with dashes.
 
     With *adds_up* it can be repeated, and its values are joined by commas.
@@ -80,7 +79,7 @@ def flag(meaning: str, kind: ValueType[T], default: T, *, adds_up: bool = False)
     return field(default=default, metadata={"kind": kind, "meaning": meaning, "adds_up": adds_up})
 
 
-def setting(
+def setting[T](
     name: str,
     kind: ValueType[T],
     default: T,

@@ -7,7 +7,7 @@ which etcd's users know.  Spec: Go's ``flag`` and ``strconv``, etcd's ``pkg/flag
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Generic, NamedTuple, NoReturn, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, NoReturn
 
 from actcd.config.booleans import parse_bool
 from actcd.config.durations import format_duration, parse_duration_s, to_nanoseconds, to_seconds
@@ -27,12 +27,11 @@ if TYPE_CHECKING:
     from actcd.core.seats.listed import Seat
     from actcd.core.usage.limits import Limit
 
-T = TypeVar("T")
 
 _NUMBER = re.compile(r"[+-]?(0[xX](_?[0-9a-fA-F])+|0[bB](_?[01])+|0[oO](_?[0-7])+|0(_?[0-7])*|[1-9](_?[0-9])*)")
 
 
-class ValueType(NamedTuple, Generic[T]):
+class ValueType[T](NamedTuple):
     """Parsers and formatters for values of one type."""
 
     name: str

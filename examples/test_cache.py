@@ -38,7 +38,7 @@ class Prices:
             try:
                 self._load()
                 self._listen()
-            except (grpc.RpcError, ValueError):  # the connection failed, or the channel is closed
+            except grpc.RpcError, ValueError:  # the connection failed, or the channel is closed
                 time.sleep(0.02)
 
     def _load(self):

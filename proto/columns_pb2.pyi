@@ -37,7 +37,7 @@ class WatchColumns(_message.Message):
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     canceled: bool
     events: EventColumns
-    def __init__(self, canceled: bool = ..., events: _Optional[_Union[EventColumns, _Mapping]] = ...) -> None: ...
+    def __init__(self, canceled: _Optional[bool] = ..., events: _Optional[_Union[EventColumns, _Mapping]] = ...) -> None: ...
 
 class EncodedEvents(_message.Message):
     __slots__ = ("is_delete", "kv")
@@ -64,7 +64,7 @@ class EncodedWatch(_message.Message):
     canceled: bool
     fragment: bool
     events: EncodedEvents
-    def __init__(self, header: _Optional[_Union[EncodedWatch.Header, _Mapping]] = ..., created: bool = ..., canceled: bool = ..., fragment: bool = ..., events: _Optional[_Union[EncodedEvents, _Mapping]] = ...) -> None: ...
+    def __init__(self, header: _Optional[_Union[EncodedWatch.Header, _Mapping]] = ..., created: _Optional[bool] = ..., canceled: _Optional[bool] = ..., fragment: _Optional[bool] = ..., events: _Optional[_Union[EncodedEvents, _Mapping]] = ...) -> None: ...
 
 class RevisionColumns(_message.Message):
     __slots__ = ("mod_revision", "lease")

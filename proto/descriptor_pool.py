@@ -7,7 +7,7 @@ client has such files.
 from __future__ import annotations
 
 from importlib.util import find_spec, module_from_spec
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf import descriptor_pool
 from google.protobuf.descriptor_pool import DescriptorPool
@@ -39,15 +39,13 @@ def _own_builder() -> ModuleType:
 
 builder: Final = _own_builder()
 
-Found = TypeVar("Found")
-
 
 def Default() -> DescriptorPool:  # noqa: N802 - the name that generated modules call
     """Return actcd's pool.  Generated modules call this."""
     return _POOL
 
 
-def find(look_up: Callable[[DescriptorPool], Found]) -> Found:
+def find[Found](look_up: Callable[[DescriptorPool], Found]) -> Found:
     """Return the result of *look_up* in actcd's pool, or else in the shared one.
 
     The shared pool has gRPC's own services, and extensions'.  Raises KeyError if neither pool has it.

@@ -6,7 +6,7 @@ import warnings
 
 from actcd.proto import election_pb2 as actcd_dot_proto_dot_election__pb2
 
-GRPC_GENERATED_VERSION = '1.75.1'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -19,14 +19,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in actcd/proto/election_pb2_grpc.py depends on'
+        + ' but the generated code in actcd/proto/election_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class ElectionStub(object):
+class ElectionStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -62,7 +62,7 @@ class ElectionStub(object):
                 _registered_method=True)
 
 
-class ElectionServicer(object):
+class ElectionServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Campaign(self, request, context):
@@ -131,7 +131,7 @@ def add_ElectionServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Election(object):
+class Election:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

@@ -6,7 +6,7 @@ import warnings
 
 from actcd.proto import lock_pb2 as actcd_dot_proto_dot_lock__pb2
 
-GRPC_GENERATED_VERSION = '1.75.1'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -19,14 +19,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in actcd/proto/lock_pb2_grpc.py depends on'
+        + ' but the generated code in actcd/proto/lock_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class LockStub(object):
+class LockStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -47,7 +47,7 @@ class LockStub(object):
                 _registered_method=True)
 
 
-class LockServicer(object):
+class LockServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Lock(self, request, context):
@@ -83,7 +83,7 @@ def add_LockServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Lock(object):
+class Lock:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

@@ -13,7 +13,7 @@ class RaftAttributes(_message.Message):
     IS_LEARNER_FIELD_NUMBER: _ClassVar[int]
     peer_urls: _containers.RepeatedScalarFieldContainer[str]
     is_learner: bool
-    def __init__(self, peer_urls: _Optional[_Iterable[str]] = ..., is_learner: bool = ...) -> None: ...
+    def __init__(self, peer_urls: _Optional[_Iterable[str]] = ..., is_learner: _Optional[bool] = ...) -> None: ...
 
 class Attributes(_message.Message):
     __slots__ = ("name", "client_urls")
@@ -53,4 +53,4 @@ class DowngradeInfoSetRequest(_message.Message):
     VER_FIELD_NUMBER: _ClassVar[int]
     enabled: bool
     ver: str
-    def __init__(self, enabled: bool = ..., ver: _Optional[str] = ...) -> None: ...
+    def __init__(self, enabled: _Optional[bool] = ..., ver: _Optional[str] = ...) -> None: ...

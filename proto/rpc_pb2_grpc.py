@@ -6,7 +6,7 @@ import warnings
 
 from actcd.proto import rpc_pb2 as actcd_dot_proto_dot_rpc__pb2
 
-GRPC_GENERATED_VERSION = '1.75.1'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -19,14 +19,14 @@ except ImportError:
 if _version_not_supported:
     raise RuntimeError(
         f'The grpc package installed is at version {GRPC_VERSION},'
-        + f' but the generated code in actcd/proto/rpc_pb2_grpc.py depends on'
+        + ' but the generated code in actcd/proto/rpc_pb2_grpc.py depends on'
         + f' grpcio>={GRPC_GENERATED_VERSION}.'
         + f' Please upgrade your grpc module to grpcio>={GRPC_GENERATED_VERSION}'
         + f' or downgrade your generated code using grpcio-tools<={GRPC_VERSION}.'
     )
 
 
-class KVStub(object):
+class KVStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -67,7 +67,7 @@ class KVStub(object):
                 _registered_method=True)
 
 
-class KVServicer(object):
+class KVServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Range(self, request, context):
@@ -147,7 +147,7 @@ def add_KVServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class KV(object):
+class KV:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod
@@ -313,7 +313,7 @@ class KV(object):
             _registered_method=True)
 
 
-class WatchStub(object):
+class WatchStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -329,7 +329,7 @@ class WatchStub(object):
                 _registered_method=True)
 
 
-class WatchServicer(object):
+class WatchServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Watch(self, request_iterator, context):
@@ -354,7 +354,7 @@ def add_WatchServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Watch(object):
+class Watch:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod
@@ -385,7 +385,7 @@ class Watch(object):
             _registered_method=True)
 
 
-class LeaseStub(object):
+class LeaseStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -421,7 +421,7 @@ class LeaseStub(object):
                 _registered_method=True)
 
 
-class LeaseServicer(object):
+class LeaseServicer:
     """Missing associated documentation comment in .proto file."""
 
     def LeaseGrant(self, request, context):
@@ -490,7 +490,7 @@ def add_LeaseServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Lease(object):
+class Lease:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod
@@ -629,7 +629,7 @@ class Lease(object):
             _registered_method=True)
 
 
-class ClusterStub(object):
+class ClusterStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -665,7 +665,7 @@ class ClusterStub(object):
                 _registered_method=True)
 
 
-class ClusterServicer(object):
+class ClusterServicer:
     """Missing associated documentation comment in .proto file."""
 
     def MemberAdd(self, request, context):
@@ -734,7 +734,7 @@ def add_ClusterServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Cluster(object):
+class Cluster:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod
@@ -873,7 +873,7 @@ class Cluster(object):
             _registered_method=True)
 
 
-class MaintenanceStub(object):
+class MaintenanceStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -924,7 +924,7 @@ class MaintenanceStub(object):
                 _registered_method=True)
 
 
-class MaintenanceServicer(object):
+class MaintenanceServicer:
     """Missing associated documentation comment in .proto file."""
 
     def Alarm(self, request, context):
@@ -1026,7 +1026,7 @@ def add_MaintenanceServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Maintenance(object):
+class Maintenance:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod
@@ -1246,7 +1246,7 @@ class Maintenance(object):
             _registered_method=True)
 
 
-class AuthStub(object):
+class AuthStub:
     """Missing associated documentation comment in .proto file."""
 
     def __init__(self, channel):
@@ -1342,7 +1342,7 @@ class AuthStub(object):
                 _registered_method=True)
 
 
-class AuthServicer(object):
+class AuthServicer:
     """Missing associated documentation comment in .proto file."""
 
     def AuthEnable(self, request, context):
@@ -1543,7 +1543,7 @@ def add_AuthServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Auth(object):
+class Auth:
     """Missing associated documentation comment in .proto file."""
 
     @staticmethod

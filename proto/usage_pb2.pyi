@@ -104,7 +104,7 @@ class TopResponse(_message.Message):
         delayed: int
         refused: int
         used: float
-        def __init__(self, name: _Optional[str] = ..., report_only: bool = ..., delayed: _Optional[int] = ..., refused: _Optional[int] = ..., used: _Optional[float] = ...) -> None: ...
+        def __init__(self, name: _Optional[str] = ..., report_only: _Optional[bool] = ..., delayed: _Optional[int] = ..., refused: _Optional[int] = ..., used: _Optional[float] = ...) -> None: ...
     DURATION_S_FIELD_NUMBER: _ClassVar[int]
     ROWS_FIELD_NUMBER: _ClassVar[int]
     WATCHERS_FIELD_NUMBER: _ClassVar[int]

@@ -5,7 +5,7 @@ A worker does that, and only for a known caller.  For all other requests, errors
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from actcd.core.auth.rules import ANONYMOUS
 from actcd.core.errors import UserEmpty
@@ -19,10 +19,8 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Context, Status
     from actcd.services.server import EtcdServer, ReadWaiter
 
-T = TypeVar("T")
 
-
-class CostlyWork(Generic[T]):
+class CostlyWork[T]:
     """Runs *job* on a worker, and passes its result to *then*.  *waiter* gets all errors.  It is a ReplyTarget."""
 
     def __init__(self, node: EtcdServer, waiter: ReadWaiter, job: Callable[[], T], then: Callable[[T], None]) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
@@ -22,12 +22,11 @@ if TYPE_CHECKING:
 
     from actcd.net.rpc import Call, Status
 
-M = TypeVar("M", bound=Message)
 
 _ENTRY: Final = InternalRaftRequest.DESCRIPTOR
 
 
-def decode(call: Call, kind: type[M], payload: bytes, check: Callable[[M], None] | None = None) -> M | None:
+def decode[M: Message](call: Call, kind: type[M], payload: bytes, check: Callable[[M], None] | None = None) -> M | None:
     """Return *payload* as a message of *kind* that passes *check*; None if *call* was rejected."""
     try:
         request = kind.FromString(payload)
@@ -42,7 +41,7 @@ def decode(call: Call, kind: type[M], payload: bytes, check: Callable[[M], None]
     return request
 
 
-def decode_entry(
+def decode_entry[M: Message](
     call: Call, kind: type[M], tag: bytes, payload: bytes, check: Callable[[M], None] | None = None
 ) -> M | None:
     """Decode like `decode`, for a request that will be proposed as the field *tag* of InternalRaftRequest.

@@ -8,12 +8,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, override
 
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules
 from actcd.core.errors import AuthOldRevision, EtcdError, InvalidAuthToken, UserEmpty
 from actcd.net.rpc import Code, Routes, Status, StreamHandler
-from actcd.override import override
 from actcd.services.errors import status_of
 from actcd.services.gateway.calls import refuse
 from actcd.services.http.access_control import is_cross_site

@@ -113,7 +113,7 @@ class Member:
                 fields = json.loads(line)
                 if fields["level"] in {"fatal", "error"} or fields.get("event") == "member-removed":
                     return str(fields.get("error", fields["msg"]))
-            except (ValueError, TypeError, KeyError):
+            except ValueError, TypeError, KeyError:
                 return line
         return f"exit code {code}"
 

@@ -9,7 +9,7 @@ unfinished=$folder/unfinished
 
 # Prints the version of the interpreter $1, or nothing if it is not supported or does not run.
 supported_version() {
-    "$1" -c 'import sys; (3, 11) <= sys.version_info < (3, 16) and print("%d.%d" % sys.version_info[:2])' 2> /dev/null || true
+    "$1" -c 'import sys; (3, 14) <= sys.version_info < (3, 16) and print("%d.%d" % sys.version_info[:2])' 2> /dev/null || true
 }
 
 candidates() {
@@ -22,8 +22,8 @@ candidates() {
 # Prints the first interpreter that can create the environment, or fails with a line that says what to install.
 find_python() {
     candidates | {
-        advice="actcd needs Python 3.11 to 3.15${given:+, which $given is not}: brew install python@3.14,"
-        advice="$advice apt install python3.11-venv, or dnf install python3.11"
+        advice="actcd needs Python 3.14 or 3.15${given:+, which $given is not}: brew install python@3.14,"
+        advice="$advice dnf install python3.14, or uv python install 3.14"
         without_wheels=
         while read -r python; do
             version=$(supported_version "$python")

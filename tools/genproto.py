@@ -67,11 +67,7 @@ def drifted(fresh: Path) -> list[str]:
 
 
 def main() -> None:
-    only_checks = "--check" in sys.argv[1:]
-    if sys.version_info >= (3, 15):
-        print("proto/ is generated and checked only with Python 3.11 to 3.14, which have wheels of its generator")
-        sys.exit(0 if only_checks else 1)
-    if not only_checks:
+    if "--check" not in sys.argv[1:]:
         generate(ROOT)
         return
     with tempfile.TemporaryDirectory() as folder:

@@ -65,6 +65,6 @@ def can_build() -> bool:
         try:
             for command in commands:
                 subprocess.run(command, cwd=folder, capture_output=True, check=True)
-        except (OSError, subprocess.CalledProcessError):
+        except OSError, subprocess.CalledProcessError:
             return False
     return True

@@ -2,7 +2,7 @@
 
     python -m tools.pythons [PYTHON...] [-- OPTION...]    on these versions or interpreters, with options for pytest
 
-The oldest Python gets the oldest dependencies that pyproject.toml allows; the others get the newest, whatever
+The oldest Python gets the oldest dependencies that pyproject.toml allows; the other gets the newest, whatever
 constraints.txt says.  The environments are kept in build/pythons/ for the next run.
 """
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 FOLDER: Final = ROOT / "build" / "pythons"
-MINORS: Final = (11, 12, 13, 14, 15)
+MINORS: Final = (14, 15)
 STEPS: Final = (("-m", "tools.compiled", "build"), ("tools/try_installed.py",))
 PYTEST: Final = ("-m", "pytest", "-q", "--dist", "worksteal")
 SUITES: Final = (("-n", "2", "--suite=fast"), ("-n", "5", "--suite=e2e"))
@@ -37,7 +37,7 @@ def candidates() -> Iterable[Path]:
 
 
 def version_of(python: Path) -> str:
-    """Return an interpreter's version, such as 3.13; empty if it does not run, like some shims of pyenv."""
+    """Return an interpreter's version, such as 3.14; empty if it does not run, like some shims of pyenv."""
     command = [str(python), "-c", "import sys; print('%d.%d' % sys.version_info[:2])"]
     return subprocess.run(command, capture_output=True, text=True, check=False).stdout.strip()
 
@@ -51,7 +51,7 @@ def one_of_each(pythons: Iterable[Path]) -> dict[str, Path]:
 
 
 def interpreter(name: str, installed: Mapping[str, Path]) -> Path:
-    """Return the interpreter that *name* means: an *installed* version, such as 3.13, or a program."""
+    """Return the interpreter that *name* means: an *installed* version, such as 3.14, or a program."""
     if found := installed.get(name) or shutil.which(name):
         return Path(found)
     raise SystemExit(f"Python {name} is not installed: it is neither on the path, nor a version of pyenv")

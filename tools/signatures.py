@@ -84,8 +84,7 @@ def _signature(found: Any) -> str:
     if isinstance(found, type) and parameters and parameters[0].name in _INTERNAL_PARAMETERS:
         return ""
     plain = [each.replace(annotation=Parameter.empty, default=_literal(each.default)) for each in parameters]
-    # Python 3.11 has only asyncio's marker for a function that returns a coroutine.
-    is_awaited = inspect.iscoroutinefunction(inspect.unwrap(found)) or hasattr(found, "_is_coroutine")
+    is_awaited = inspect.iscoroutinefunction(inspect.unwrap(found)) or inspect.iscoroutinefunction(found)
     return str(inspect.Signature(plain)) + (" -> awaited" if is_awaited else "")
 
 
@@ -93,7 +92,7 @@ def _literal(default: object) -> object:
     """Return a default whose text is the same in each process; Ellipsis for others."""
     try:
         return default if default is Parameter.empty else ast.literal_eval(repr(default))
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return ...
 
 

@@ -23,15 +23,12 @@ jobs:
           python-version: |
             3.15
             3.14
-            3.13
-            3.12
-            3.11
       - uses: actions/setup-go@v6
         with:
           go-version: stable
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
       - name: Install the system's programs
         run: |
@@ -65,7 +62,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version: "3.14"
       - run: make release-check
       - if: always()
         run: make --silent release-table >> "$GITHUB_STEP_SUMMARY"

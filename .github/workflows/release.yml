@@ -27,7 +27,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: pip install cibuildwheel==4.3.5
       - run: cibuildwheel --output-dir wheels  # its settings are in pyproject.toml
       - uses: actions/upload-artifact@v5
@@ -41,7 +41,7 @@ jobs:
       - uses: actions/checkout@v6
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: pip install build==1.3.0
       - run: python -m build --sdist
       - name: Check that the tag, which names the image, is the version of the packages

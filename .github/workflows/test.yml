@@ -7,16 +7,12 @@ permissions:
 
 jobs:
   suite:
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.11", "3.13"]  # the oldest, and that of the Containerfile
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version-file: .python-version
       - run: make test
       - run: sudo apt-get update && sudo apt-get install --yes strace  # for the tests of power losses
       - run: make test-all MUST_COMPILE=1

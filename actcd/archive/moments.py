@@ -145,7 +145,7 @@ def _zone(name: str, now: datetime) -> tzinfo | None:
         return timezone(timedelta(hours=_OFFSETS_H[name.upper()]))
     try:
         return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, OSError, ValueError):
+    except ZoneInfoNotFoundError, OSError, ValueError:
         raise _Unclear(f"the zone {name!r} is unknown or ambiguous. Use an offset such as +01:00") from None
 
 

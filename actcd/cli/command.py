@@ -6,7 +6,7 @@ Each command is declared once, for parsing, help and shell completion.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from actcd.cli.names import completed
 from actcd.inputs.kinds import Input
@@ -16,8 +16,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from actcd.cli.option import Option
-
-T = TypeVar("T")
 
 
 class BadArguments(Exception):
@@ -94,7 +92,7 @@ class Invocation:
         self.program = tuple(program)
         self._values = values
 
-    def __getitem__(self, option: Option[T]) -> T:
+    def __getitem__[T](self, option: Option[T]) -> T:
         """Return the value of *option*, or its default."""
         value: T = self._values.get(option.name, option.default)
         return value

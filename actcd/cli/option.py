@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from actcd.config.booleans import parse_bool
 from actcd.config.durations import parse_duration_s
@@ -15,11 +15,9 @@ from actcd.inputs.kinds import Input
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True, eq=False)
-class Option(Generic[T]):
+class Option[T]:
     """A flag.  ``given[option]`` is its value."""
 
     name: str
@@ -80,7 +78,7 @@ def number_option(name: str, meaning: str, default: int = 0, *, most: float = IN
     return Option(name, partial(parse_number, most=most), default, meaning, "NUMBER", kind=Input.NUMBER)
 
 
-def duration_option(name: str, meaning: str, default: T) -> Option[float | T]:
+def duration_option[T](name: str, meaning: str, default: T) -> Option[float | T]:
     """Return an option whose value is a duration such as 5s, in seconds."""
     return Option(name, parse_duration_s, default, meaning, "DURATION", kind=Input.DURATION)
 
@@ -98,7 +96,7 @@ def choice_option(
     return Option(name, read_choice, choices[0] if default is None else default, meaning, "", choices, short)
 
 
-def without_effect(option: Option[T]) -> Option[T]:
+def without_effect[T](option: Option[T]) -> Option[T]:
     """Return *option* for a command that only accepts it, because a program of etcd does."""
     return replace(option, meaning="Accepted for compatibility with etcd's programs; has no effect", has_effect=False)
 

@@ -33,7 +33,7 @@ def uniform_batches(response: bytes) -> Iterator[list[Event]]:
     """
     try:
         parsed = WatchColumns.FromString(response)
-    except (DecodeError, UnicodeDecodeError):
+    except DecodeError, UnicodeDecodeError:
         return
     kv, deletions = parsed.events.kv, parsed.events.is_delete
     revisions = kv.mod_revision

@@ -6,9 +6,8 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from datetime import timedelta
-    from typing import TypeAlias
 
-    Duration: TypeAlias = float | timedelta
+    type Duration = float | timedelta
     """A number of seconds, or a timedelta."""
 
 

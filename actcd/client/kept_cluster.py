@@ -6,7 +6,7 @@ then it was restored in place, and its new id is kept.  Related ids, which a rec
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 from weakref import WeakKeyDictionary
 
 from actcd.client.outcome import MismatchError
@@ -14,8 +14,6 @@ from actcd.core.membership.succession import are_related
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Hashable
-
-C = TypeVar("C")
 
 
 class OtherClusterError(MismatchError):
@@ -31,7 +29,7 @@ class Place(NamedTuple):
     """The present addresses of the endpoint, if its name stands for several members."""
 
 
-class KeptCluster(Generic[C]):
+class KeptCluster[C]:
     """The kept id, and the connections that have it.  Each field changes in one operation, so threads need no lock."""
 
     def __init__(self) -> None:

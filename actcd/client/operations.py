@@ -5,7 +5,7 @@ client.txn(when=[Key("/a").version == 0], then=[Put("/a", "1")], otherwise=[Get(
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, SupportsIndex, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, SupportsIndex
 
 from actcd.client.arguments import id_of
 from actcd.client.conditions import Condition, Key, compare_of
@@ -18,9 +18,8 @@ if TYPE_CHECKING:
 
 __all__ = ["Condition", "Delete", "Get", "Key", "Operation", "Put", "Sort", "Txn", "TxnResult"]
 
-T = TypeVar("T")
 
-Sort: TypeAlias = Literal["key", "value", "version", "create_revision", "mod_revision"]
+type Sort = Literal["key", "value", "version", "create_revision", "mod_revision"]
 _SORT_TARGETS: Final = {
     "key": rpc.RangeRequest.KEY,
     "value": rpc.RangeRequest.VALUE,
@@ -137,7 +136,7 @@ class Txn(NamedTuple):
         return rpc.RequestOp(request_txn=request_of(self))
 
 
-Operation: TypeAlias = Put | Get | Delete | Txn
+type Operation = Put | Get | Delete | Txn
 
 
 class TxnResult(NamedTuple):
@@ -171,7 +170,7 @@ class TxnResult(NamedTuple):
         """Return the result of a Txn."""
         return self._typed(position, TxnResult)
 
-    def _typed(self, position: int, kind: type[T]) -> T:
+    def _typed[T](self, position: int, kind: type[T]) -> T:
         result = self.results[position]
         if not isinstance(result, kind):
             raise TypeError(f"the result of operation {position} is {type(result).__name__}, not {kind.__name__}")

@@ -6,16 +6,14 @@ class to a gRPC code.
 
 from __future__ import annotations
 
-from typing import ClassVar, Final, TypeVar
-
-E = TypeVar("E", bound=Exception)
+from typing import ClassVar, Final
 
 TXN_LEVELS_MAX: Final = 49
 """Maximum nesting of a client's transaction. Each level takes two of the 100 levels of messages that protobuf
 decodes."""
 
 
-def without_traceback(error: E) -> E:
+def without_traceback[E: Exception](error: E) -> E:
     """Return *error* without its traceback, before it is stored or passed on.
 
     The frames of a traceback refer to their local variables, such as views of the store, and to the error itself. This

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-T = TypeVar("T")
 
 ReportProgress = Callable[[str, int, int], None]
 """Is called often, with the stage, the amount done in it, and its total, or 0 if that is unknown.
@@ -23,7 +22,7 @@ def ignore_progress(_stage: str, _done: int, _total: int) -> None:
     pass
 
 
-def counted(items: Iterable[T], progress: ReportProgress, stage: str, total: int = 0) -> Iterator[T]:
+def counted[T](items: Iterable[T], progress: ReportProgress, stage: str, total: int = 0) -> Iterator[T]:
     """Yield *items*, and report their number."""
     for count, item in enumerate(items, 1):
         yield item

@@ -10,16 +10,15 @@ from collections.abc import Generator
 from heapq import merge
 from io import BytesIO
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from actcd.core.gil import allow_switch
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-T = TypeVar("T")
 
-Steps = Generator[None, None, T]
+type Steps[T] = Generator[None, None, T]
 
 ROWS_PER_STEP = 256
 """Reading this many keys takes 0.3 ms, and deleting them 2 ms."""
@@ -70,7 +69,7 @@ class Meter:
         return True
 
 
-def finish(steps: Steps[T]) -> T:
+def finish[T](steps: Steps[T]) -> T:
     """Run *steps* to their end, and return their result. Only other threads run between them."""
     while True:
         try:
@@ -81,7 +80,7 @@ def finish(steps: Steps[T]) -> T:
             return result
 
 
-def next_rows(items: Iterable[T], count_max: int = 0) -> list[T]:
+def next_rows[T](items: Iterable[T], count_max: int = 0) -> list[T]:
     """Return as many *items* as one step takes, and at most *count_max* unless that is 0."""
     return list(islice(items, min(count_max or ROWS_PER_STEP, ROWS_PER_STEP)))
 

@@ -7,12 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from types import UnionType
-from typing import Annotated, Any, Final, Literal, Union, get_args, get_origin
+from typing import Annotated, Any, Final, Literal, TypeAliasType, Union, get_args, get_origin
 
 LISTS: Final = (list, tuple, set, frozenset, Sequence)
 MAPPINGS: Final = (dict, Mapping)
-UNIONS: Final = (Union, UnionType)
 
 
 class Misfit(Exception):
@@ -25,7 +23,7 @@ class TypedDecoder:
     def decode(self, hint: Any, value: object) -> Any:
         """Return *value* converted to the type *hint*."""
         kind, origin, parts = parts_of(hint)
-        if origin in UNIONS:
+        if origin is Union:
             return self._first_fitting(parts, value)
         if origin in LISTS and isinstance(value, list):
             return self._items(origin, parts, value)
@@ -56,7 +54,7 @@ class TypedDecoder:
         if len(parts) != len(items):
             raise Misfit
         collection = tuple if origin is Sequence else origin
-        return collection(map(self.decode, parts, items))
+        return collection(map(self.decode, parts, items, strict=True))
 
 
 def has_fixed_length(origin: Any, parts: tuple[Any, ...]) -> bool:
@@ -77,7 +75,7 @@ def unwrapped(kind: Any) -> tuple[Any, tuple[object, ...]]:
     if origin is Annotated:
         inner, metadata = unwrapped(get_args(kind)[0])
         return inner, (*metadata, *get_args(kind)[1:])
-    if type(origin).__name__ != "TypeAliasType":  # Python 3.11 lacks the class
+    if not isinstance(origin, TypeAliasType):
         return kind, ()
     arguments = dict(zip(origin.__type_params__, get_args(kind), strict=False))
     value = origin.__value__

@@ -5,7 +5,6 @@ from __future__ import annotations
 import atexit
 import os
 import sys
-import threading
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -31,18 +30,6 @@ class AtExit:
     def _after_children(self) -> None:
         util = sys.modules.get("multiprocessing.util")
         if util is None or util.is_exiting():
-            self._after_threads()
-        else:  # with a negative priority, it is called once the children are joined
-            util.Finalize(None, self._after_threads, exitpriority=-1)
-
-    def _after_threads(self) -> None:
-        if self._child_id == os.getpid() and threading.main_thread().is_alive():  # before Python 3.13
-            threading.Thread(target=self._join_and_run, name="actcd exit", daemon=False).start()
-        else:
             self._function()
-
-    def _join_and_run(self) -> None:
-        own = threading.current_thread()
-        while others := [each for each in threading.enumerate() if each.is_alive() and not each.daemon and each != own]:
-            others[0].join()
-        self._function()
+        else:  # with a negative priority, it is called once the children are joined
+            util.Finalize(None, self._function, exitpriority=-1)

@@ -13,7 +13,7 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, final
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol, final, override
 
 from actcd.actors.messages.common import ConfigUpdate
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
@@ -32,7 +32,6 @@ from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.stamps import module_files, named_files, stamps
 from actcd.daemon.wiring.extension_loader import ExtensionLoadError, are_same, find_extensions, notes_of
 from actcd.inputs.files import is_stream
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

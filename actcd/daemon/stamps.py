@@ -58,7 +58,7 @@ def stamps(config: Config, modules: Iterable[str], required_logs: Iterable[str])
 def _stamp(path: str) -> object:
     try:
         found = None if is_stream(path) else os.stat(path)  # noqa: PTH116 - a stream's times change with its traffic
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return found and (found.st_ino, found.st_size, found.st_ctime_ns)
 

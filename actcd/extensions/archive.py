@@ -18,7 +18,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Final, NamedTuple, final
+from typing import TYPE_CHECKING, Annotated, Final, NamedTuple, final, override
 
 from pykka import ActorDeadError
 
@@ -35,7 +35,6 @@ from actcd.core.metrics import Sample
 from actcd.extension import CallResult, ExtensionActor, StreamEnded, StreamMessage
 from actcd.files.owners import make_folder
 from actcd.inputs.kinds import Input
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

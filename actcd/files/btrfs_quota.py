@@ -54,6 +54,6 @@ def _left_bytes(group: Path) -> int | None:
         flags = read("limit_flags")
         limits = [(read(limit), read(used)) for flag, limit, used in _KINDS if flags & flag]
         reserved_bytes = sum([read(name) for name in _RESERVED]) if limits else 0
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None  # there are no quotas
     return min([max(0, limit - used - reserved_bytes) for limit, used in limits], default=None)

@@ -14,14 +14,13 @@ import os
 import struct
 import sys
 import time
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, override
 
 from actcd.files import btrfs_quota, withheld
 from actcd.files.datasync import datasync, sync_path
 from actcd.files.errors import DISK_FULL_ERRNOS, FileLocked, add_name, naming
 from actcd.files.piecewise_delete import delete_in_pieces
 from actcd.files.preallocation import preallocate
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -147,15 +146,15 @@ def files_in(folder: Path, pattern: str) -> list[Path]:
     """Return the matching entries of *folder*, sorted; none if it is missing. Path.glob() would hide other errors."""
     try:
         return sorted(folder / name for name in fnmatch.filter(os.listdir(folder), pattern))  # noqa: PTH208
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return []
 
 
 def exists(path: Path) -> bool:
-    """Return whether *path* exists. Since Python 3.14, Path.exists() returns False for a failing disk."""
+    """Return whether *path* exists. Path.exists() returns False for a failing disk."""
     try:
         path.stat()
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return False
     return True
 

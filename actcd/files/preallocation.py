@@ -66,7 +66,7 @@ def _system_call() -> Callable[[int, int], None] | None:
         # The C library's off_t may have 32 bits, but fallocate64 always uses 64. musl has only one function, with 64
         # bits.
         call = getattr(libc, "fallocate64", None) or libc.fallocate
-    except (ImportError, OSError, AttributeError):
+    except ImportError, OSError, AttributeError:
         return None
     call.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_int64, ctypes.c_int64)
 

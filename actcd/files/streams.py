@@ -60,16 +60,6 @@ def new_file(path: Path) -> Iterator[BinaryIO]:
         close_durably(file)
 
 
-def remove_tree(folder: Path) -> None:
-    """Like shutil.rmtree(), whose errors name only the last part of a path before Python 3.13."""
-    try:
-        shutil.rmtree(folder)
-    except OSError as error:
-        if error.errno is not None:
-            error.filename = str(folder)
-        raise
-
-
 def copy_file(source: Path, target: Path) -> None:
     """Copy the contents of *source* durably to a new file."""
     with open_file(source) as old, new_file(target) as new:

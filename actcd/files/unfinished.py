@@ -19,8 +19,6 @@ import zlib
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
-from actcd.files.paths import file_in
-
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
@@ -40,7 +38,7 @@ class Unfinished:
         if tidies:
             tidy(folder, kind)
         while True:
-            self.path = file_in(folder, f"{_prefix(kind)}{os.urandom(8).hex()}{PART}")
+            self.path = folder / f"{_prefix(kind)}{os.urandom(8).hex()}{PART}"
             try:
                 self._descriptor = os.open(_lock_of(self.path), os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
             except OSError as error:

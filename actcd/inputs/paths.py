@@ -123,7 +123,7 @@ def has_files(path: str) -> bool:
     """Return False only if *path* is an empty folder, or is known to be missing."""
     try:
         return bool(os.listdir(path))  # noqa: PTH208
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return exists(path)
 
 
@@ -133,6 +133,6 @@ def exists(path: str) -> bool:
         os.lstat(path)
     except PermissionError:
         return bool(os.path.dirname(path)) and exists(os.path.dirname(path))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True

@@ -24,10 +24,6 @@ def drop_tracebacks(error: BaseException | None) -> None:
 
 
 class _Transport(selector_events._SelectorSocketTransport):  # type: ignore[name-defined,misc]  # noqa: SLF001
-    def close(self) -> None:
-        # Early releases of Python 3.12 and 3.13 forget their write callback here, although TLS still writes its rest.
-        selector_events._SelectorTransport.close(self)  # type: ignore[attr-defined]  # noqa: SLF001
-
     def _call_connection_lost(self, exc: BaseException | None) -> None:
         try:
             super()._call_connection_lost(exc)

@@ -18,13 +18,12 @@ import weakref
 from contextlib import suppress
 from copy import copy
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
 if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Hashable
 
-T = TypeVar("T")
 
 PATIENCE_S: Final = 5.0
 """The longest wait for the name server, in seconds, after which the last answer is used."""
@@ -45,7 +44,7 @@ SILENT: Final = "the name server does not answer"
 _NONEXISTENT: Final = frozenset(getattr(socket, name, socket.EAI_NONAME) for name in ("EAI_NONAME", "EAI_NODATA"))
 
 
-class _Answer(Generic[T]):
+class _Answer[T]:
     """One answer of the resolver.  Its identity distinguishes it from a later answer with the same value."""
 
     def __init__(self, value: T) -> None:
@@ -74,7 +73,7 @@ class _Permits:
         self._free.append(object())
 
 
-class Lookup(Generic[T]):
+class Lookup[T]:
     """One wait for the result of ``ask(name, *arguments)``.  A context manager."""
 
     def __init__(self, ask: Callable[..., T], name: str, *arguments: Hashable, is_local: bool = False) -> None:

@@ -23,7 +23,7 @@ def names_of(host: str) -> Iterator[str]:
     """Yield the names of the address *host*: the system's first answer, then the others from the same source."""
     try:
         name, aliases, _ = socket.gethostbyaddr(host)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return
     yield from (name, *aliases)
     yield from names_in_hosts(host) or pointer_records(host)
@@ -47,6 +47,6 @@ def pointer_records(host: str) -> list[str]:
 
     try:
         answer = dns.resolver.resolve_address(host.partition("%")[0], lifetime=LOOKUP_TIMEOUT_S)
-    except (dns.exception.DNSException, OSError):
+    except dns.exception.DNSException, OSError:
         return []
     return [name for record in answer if is_host_name(name := record.target.to_text(omit_final_dot=True))]

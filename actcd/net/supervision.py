@@ -13,9 +13,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, TypeVar, cast
-
-F = TypeVar("F", bound=Callable[..., None])
+from typing import Any, Final, cast
 
 Owner = Callable[[], None]
 Supervisor = Callable[[Exception], None]
@@ -78,6 +76,6 @@ def run(new: Owner | None, work: Callable[..., object], *arguments: Any) -> None
         current.owner = previous
 
 
-def bound(then: F) -> F:
+def bound[F: Callable[..., None]](then: F) -> F:
     """Return a function that calls *then* for the owner of the running code."""
     return cast("F", partial(run, owner(), then))

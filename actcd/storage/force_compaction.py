@@ -47,7 +47,7 @@ def merges_of(size_of: SizeOf, start: bytes, stop: bytes, size_bytes: int) -> It
 
 def compaction_markers(size_of: SizeOf, start: bytes, stop: bytes) -> Iterator[bytes]:
     """Return unused keys in ascending order, with at least one in every MARK_EVERY_BYTES of [start, stop)."""
-    shared_count = len(list(takewhile(bool, map(eq, start, stop))))
+    shared_count = len(list(takewhile(bool, map(eq, start, stop, strict=False))))
     unused, length_max = os.urandom(16), shared_count + PREFIX_BYTES_MAX
     parts = [(start, stop)]
     while parts:

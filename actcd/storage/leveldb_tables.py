@@ -37,7 +37,7 @@ def is_intact(table: bytes) -> bool:
                 (_, key_bytes, value_bytes), at = _numbers(index, at, 3)
                 _block(table, index, at + key_bytes)
                 at += key_bytes + value_bytes
-    except (IndexError, OverflowError, ValueError):
+    except IndexError, OverflowError, ValueError:
         return False
     return footer.endswith(_MAGIC)
 

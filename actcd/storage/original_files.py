@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.files.datasync import sync_path
 from actcd.files.filesystem import exists, files_in
-from actcd.files.streams import open_file, read_file, remove_tree
+from actcd.files.streams import open_file, read_file
 from actcd.storage.hard_links import FOLDER_NAME
 from actcd.storage.leveldb_repair import replace_file
 from actcd.storage.listing import TABLE_SUFFIX
@@ -70,7 +70,7 @@ class OriginalFiles:
     def _restore(self) -> None:
         directory = self._directory
         if not self._existed:
-            remove_tree(directory)
+            shutil.rmtree(directory)
             return
         for name in self._tables:
             if not (directory / name).exists():

@@ -1,6 +1,6 @@
 """Plyvel, the binding of LevelDB, under a single name.
 
-pyproject.toml selects the build. Newer Pythons use plyvel-next: the same library, maintained by others, in a module
+pyproject.toml selects the build. Python 3.14 uses plyvel-next: the same library, maintained by others, in a module
 with another name.
 """
 

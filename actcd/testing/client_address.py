@@ -10,11 +10,10 @@ import asyncio
 import socket
 import threading
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple, Self
+from typing import TYPE_CHECKING, NamedTuple, Self, override
 
 from actcd.client import Client
 from actcd.net.accepting import accept_connections, cancel_and_wait
-from actcd.override import override
 from actcd.proxy.tcpproxy.tcp_proxy import pass_on
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Final, override
 
 from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.extensions.supervisor import ExtensionSupervisor
@@ -26,7 +26,6 @@ from actcd.daemon.failpoints.injection import FailpointActorSystem, FailpointInj
 from actcd.daemon.failpoints.registry import Failpoints
 from actcd.daemon.process.system import SYSTEM_CLOCK
 from actcd.net.rpc import ClosedStreamHandler
-from actcd.override import override
 from actcd.services.extension_routes import NO_ADDITIONS, ExtensionRoutes
 from actcd.testing.extensions import Instances
 
@@ -43,8 +42,6 @@ if TYPE_CHECKING:
     from actcd.services.server import EtcdServer
     from actcd.testing.recorder import NodeRecorder
 
-P = ParamSpec("P")
-M = TypeVar("M")
 
 API: Final = ("/etcdserverpb.", "/v3lockpb.", "/v3electionpb.")
 """Services whose methods may be named without the service.  gRPC's own services have methods of the same names."""
@@ -149,7 +146,7 @@ class _ActorSystem(FailpointActorSystem):
         self._around = around
 
     @override
-    def spawn(
+    def spawn[**P, M](
         self,
         dispatcher: Dispatcher,
         make: Callable[Concatenate[Dispatcher, P], NodeActor[M]],

@@ -13,14 +13,13 @@ import subprocess
 import sys
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NoReturn, override
 
 from actcd.cli.client.errors import CallError
 from actcd.daemon.embed import READY_TIMEOUT_S, STOP_TIMEOUT_S, StartError
 from actcd.daemon.temporary_folder import TemporaryFolder
 from actcd.net.http_request import send_request
 from actcd.net.tls.context import trusting_context
-from actcd.override import override
 from actcd.testing.extensions import STATE
 from actcd.testing.fault import Fault, UnsupportedError
 from actcd.testing.log_tail import LogFile

@@ -7,11 +7,13 @@ members, whichever of them has dialled: streams carry messages from the dialled 
 import asyncio
 import re
 import socket
-from collections.abc import Sequence
 from contextlib import suppress
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from actcd.net.accepting import accept_connections, cancel_and_wait
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
 
 READ_BYTES_MAX: Final = 1 << 16
 _SENDER: Final = re.compile(rb"x-server-from: ([0-9a-f]+)\r\n", re.IGNORECASE)

@@ -154,5 +154,5 @@ def _check_substance(account: Account, prefixes: Sequence[bytes]) -> None:
     for prefix in prefixes:
         if not account.truth.keys(prefix, prefix_end(prefix)):
             others = account.truth.keys(b"", FROM_KEY)
-            nearest = max(others, key=lambda key: sum(takewhile(bool, map(eq, key, prefix))), default=b"")
+            nearest = max(others, key=lambda key: sum(takewhile(bool, map(eq, key, prefix, strict=False))), default=b"")
             raise UndecidedError(f"there was no key below {shown(prefix)}; the nearest was {shown(nearest) or 'none'}")

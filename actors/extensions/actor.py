@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, ClassVar, Final, NoReturn
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NoReturn, override
 
 import pykka
 
 from actcd.actors.extensions.mailbox import ReplyFuture
 from actcd.actors.extensions.options import NoOptions
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
-    from typing import Protocol, TypeVar, overload
+    from typing import Protocol, overload
 
     from actcd.actors.extensions.founding import Founding
     from actcd.actors.extensions.node_api import NodeApi
@@ -22,17 +21,15 @@ if TYPE_CHECKING:
     from actcd.client import Client
     from actcd.core.seats.recovery import Predecessor
 
-    O_co = TypeVar("O_co", covariant=True)
-
-    class _HasOptions(Protocol[O_co]):
+    class _HasOptions[O](Protocol):
         @property
-        def Options(self) -> Callable[..., O_co]: ...  # noqa: N802 - a nested class
+        def Options(self) -> Callable[..., O]: ...  # noqa: N802 - a nested class
 
     class _TypedNode:
         """Lets type checkers infer the type of ``self.node.options`` from the class's Options."""
 
         @overload
-        def __get__(self, actor: _HasOptions[O_co], owner: object = None) -> NodeApi[O_co]: ...
+        def __get__[O](self, actor: _HasOptions[O], owner: object = None) -> NodeApi[O]: ...
 
         @overload  # for Pyright, an inherited Options does not fit the protocol
         def __get__(self, actor: object, owner: object = None) -> NodeApi[Any]: ...

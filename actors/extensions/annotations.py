@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import inspect
 import sys
+from annotationlib import Format
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -16,13 +17,7 @@ OPTION_TYPES: Final = {"Any": Any, "Literal": Literal, "Mapping": Mapping, "Path
 
 def parameters_of(function: Callable[..., object]) -> list[inspect.Parameter]:
     """Return the parameters of *function*, without evaluating deferred annotations."""
-    if sys.version_info >= (3, 14):
-        from annotationlib import Format
-
-        signature = inspect.signature(function, annotation_format=Format.STRING)
-    else:
-        signature = inspect.signature(function)
-    return list(signature.parameters.values())
+    return list(inspect.signature(function, annotation_format=Format.STRING).parameters.values())
 
 
 def field_types(kind: type[Any]) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from functools import partial
 from itertools import count
-from typing import TYPE_CHECKING, Any, Final, assert_never
+from typing import TYPE_CHECKING, Any, Final, assert_never, override
 
 from actcd.actors.extensions.inprocess import PEER
 from actcd.actors.extensions.outgoing_calls import OutgoingCalls
@@ -41,7 +41,6 @@ from actcd.actors.messages.extension_supervisor import (
 )
 from actcd.net import supervision
 from actcd.net.rpc import Code, Routes, Status
-from actcd.override import override
 from actcd.services.extension_routes import ExtensionBackend
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import re
 from operator import index
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.actors.messages.extension import Caller
 from actcd.actors.messages.extension_supervisor import PageResponse
@@ -18,7 +18,6 @@ from actcd.services.http.metric_families import FAMILIES, Family, OwnSample
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-T = TypeVar("T")
 
 STATUS_BYTES_MAX: Final = 2000
 """Longer texts are cut. gRPC's clients accept 8 KiB of trailers, in which a byte can take three."""
@@ -31,7 +30,7 @@ _PROCESS_METRIC: Final = re.compile(r"process_(cpu_seconds|\w+_fds|\w+_memory_by
 _METRIC_KINDS: Final = ("counter", "gauge", "summary", "histogram", "gaugehistogram", "unknown", "info", "stateset")
 
 
-def checked(value: object, kind: type[T]) -> T:
+def checked[T](value: object, kind: type[T]) -> T:
     if not isinstance(value, kind):
         raise TypeError(f"expected {kind.__name__}, not {type(value).__name__}")
     return value

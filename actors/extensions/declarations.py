@@ -8,7 +8,7 @@ from __future__ import annotations
 import inspect
 import re
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from weakref import WeakValueDictionary
 
 from actcd.actors.extensions.annotations import parameters_of
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
 
     from actcd.actors.extensions.actor import ExtensionActor
 
-F = TypeVar("F", bound=Callable[..., Any])
 Prefixes = str | bytes | Iterable[str | bytes]
 
 MARKS: Final = "_actcd_declarations"
@@ -85,7 +84,7 @@ class Declared(NamedTuple):
         return {path for path, _ in self.routes} - {route.path for route in self.routes.values() if route.is_public}
 
 
-def page(path: str, *, method: str = "GET", public: bool = False) -> Callable[[F], F]:
+def page[F: Callable[..., Any]](path: str, *, method: str = "GET", public: bool = False) -> Callable[[F], F]:
     """Serve *path* over HTTP; with a final slash, also the paths below it. It needs a login unless it is *public*.
 
     The decorated method takes a Request, and returns text, bytes, data for JSON, a Response, or None for 204.
@@ -95,7 +94,9 @@ def page(path: str, *, method: str = "GET", public: bool = False) -> Callable[[F
     return _route(Route(path, method.upper(), public))
 
 
-def rpc(path: str, request: type[Message] | None = None, *, public: bool = False) -> Callable[[F], F]:
+def rpc[F: Callable[..., Any]](
+    path: str, request: type[Message] | None = None, *, public: bool = False
+) -> Callable[[F], F]:
     """Serve a unary gRPC method, such as ``/shop.Orders/Cancel``. It needs a login unless it is *public*.
 
     The decorated method takes a Request, whose `message` has the type *request*, and returns a message or bytes.
@@ -103,7 +104,7 @@ def rpc(path: str, request: type[Message] | None = None, *, public: bool = False
     return _route(Route(path, RPC, public, request))
 
 
-def stream(path: str, *, public: bool = False) -> Callable[[F], F]:
+def stream[F: Callable[..., Any]](path: str, *, public: bool = False) -> Callable[[F], F]:
     """Serve a streaming gRPC method. It needs a login unless it is *public*.
 
     The decorated method takes a stream's StreamOpened and each of its messages: that StreamOpened, RequestMessage,
@@ -112,7 +113,7 @@ def stream(path: str, *, public: bool = False) -> Callable[[F], F]:
     return _route(Route(path, STREAM, public))
 
 
-def guard(prefixes: Prefixes | Callable[[Any], Prefixes]) -> Callable[[F], F]:
+def guard[F: Callable[..., Any]](prefixes: Prefixes | Callable[[Any], Prefixes]) -> Callable[[F], F]:
     """Check writes below a prefix, below several, or below those that a function finds in the extension's options.
 
     The decorated method takes a Write, and raises Refused to refuse the whole request.
@@ -122,13 +123,13 @@ def guard(prefixes: Prefixes | Callable[[Any], Prefixes]) -> Callable[[F], F]:
     return _mark(prefixes if callable(prefixes) else lambda _options: prefixes)
 
 
-def _route(route: Route) -> Callable[[F], F]:
+def _route[F: Callable[..., Any]](route: Route) -> Callable[[F], F]:
     if type(route.path) is not str or type(route.is_public) is not bool:
         raise TypeError('a route needs its path, as in @page("/hits"), and public is True or False')
     return _mark(route)
 
 
-def _mark(declaration: object) -> Callable[[F], F]:
+def _mark[F: Callable[..., Any]](declaration: object) -> Callable[[F], F]:
     def decorate(method: F) -> F:
         setattr(method, MARKS, (*getattr(method, MARKS, ()), declaration))
         if inspect.isfunction(method):

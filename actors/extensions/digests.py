@@ -96,7 +96,7 @@ def _source_digest(module: ModuleType) -> str:
     if module not in _sources:
         try:
             source = module.__loader__.get_data(module.__file__)  # type: ignore[union-attr]
-        except (AttributeError, OSError):  # a program has made the module, or its file is gone
+        except AttributeError, OSError:  # a program has made the module, or its file is gone
             source = b""
         _sources[module] = hashlib.sha256(source).hexdigest()
     return _sources[module]

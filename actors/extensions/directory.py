@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from contextlib import suppress
 from threading import current_thread
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, override
 
 import pykka
 
 from actcd.actors.extensions.mailbox import ExtensionMailbox
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import threading
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, override
 
 from pykka import ActorDeadError
 from pykka.messages import _ActorStop
@@ -32,7 +32,6 @@ from actcd.actors.messages.extension_supervisor import (
 from actcd.actors.runtime.actor import Dispatcher, Mailbox
 from actcd.client.errors import EtcdError
 from actcd.net.rpc import OK
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

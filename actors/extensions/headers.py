@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
-
-from actcd.override import override
+from typing import Any, override
 
 
 class Headers(dict[str, str]):

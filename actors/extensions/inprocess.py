@@ -7,12 +7,11 @@ them. Messages that an extension has not processed yet count as unsent, so a str
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, override
 from urllib.parse import quote, unquote
 
 from actcd.core.errors import AuthOldRevision, UserEmpty
 from actcd.net.rpc import OK, Code, Status
-from actcd.override import override
 from actcd.services.tokens.provider import StatelessTokenProvider
 
 if TYPE_CHECKING:

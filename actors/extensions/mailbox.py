@@ -9,14 +9,13 @@ import queue
 from collections import OrderedDict
 from contextlib import suppress
 from threading import Condition, Event, Thread, current_thread
-from typing import Any
+from typing import Any, override
 
 import pykka
 from pykka._envelope import Envelope  # Pykka does not export this class
 from pykka.messages import _ActorStop
 
 from actcd.actors.runtime.actor import Mailbox
-from actcd.override import override
 
 
 class Stop:

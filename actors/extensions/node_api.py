@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import partial
 from math import inf
 from threading import Event
-from typing import TYPE_CHECKING, Any, Generic, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from actcd.actors.extensions.checks import (
     check_blocking,
@@ -86,7 +86,6 @@ if TYPE_CHECKING:
     import pykka
     from google.protobuf.message import Message
     from prometheus_client import CollectorRegistry
-    from typing_extensions import TypeVar
 
     from actcd.actors.extensions.following import Follower
     from actcd.actors.extensions.info import ExtensionInfo
@@ -97,19 +96,13 @@ if TYPE_CHECKING:
     from actcd.core.clock import Clock
     from actcd.core.metrics import Sample
 
-    O_co = TypeVar("O_co", covariant=True, default=Any)  # Python's own TypeVar has no default before 3.13
-else:
-    from typing import TypeVar
-
-    O_co = TypeVar("O_co", covariant=True)
-
 CALLS_MAX = 1000
 """Maximum number of an extension's calls that are pending or have a response that it has not processed yet."""
 STREAMS_MAX = 100
 WATCH = PATHS["Watch"]
 
 
-class NodeApi(Generic[O_co]):
+class NodeApi[O = Any]:
     """The member's interface for one instance of an extension, from a start to its end.
 
     Use its methods only on the extension's thread.
@@ -157,9 +150,9 @@ class NodeApi(Generic[O_co]):
         return self._info.name
 
     @property
-    def options(self) -> O_co:
+    def options(self) -> O:
         """The extension's options, an instance of its Options."""
-        return cast("O_co", self._options)
+        return cast("O", self._options)
 
     @property
     def member_id(self) -> MemberId:

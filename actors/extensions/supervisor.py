@@ -8,7 +8,7 @@ Its parts are keeper.py (starts and stops), routing.py (requests), faults.py (he
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, assert_never, final
+from typing import TYPE_CHECKING, assert_never, final, override
 
 from actcd.actors.extensions.keeper import InstanceKeeper
 from actcd.actors.extensions.reports import Reports
@@ -27,7 +27,6 @@ from actcd.actors.messages.extension_supervisor import (
 )
 from actcd.actors.messages.raft import ObserveRole
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

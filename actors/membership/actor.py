@@ -7,7 +7,7 @@ of the etcd v3 API, and MoveLeader.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, assert_never, final
+from typing import TYPE_CHECKING, assert_never, final, override
 
 from actcd.actors.current_members import CurrentMembers
 from actcd.actors.membership.changes import MemberChanges
@@ -28,7 +28,6 @@ from actcd.core.errors import (
     MemberNotListed,
 )
 from actcd.core.raft.messages import ConfChangeType
-from actcd.override import override
 
 if TYPE_CHECKING:
     import structlog

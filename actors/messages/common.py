@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from actcd.actors.runtime.address import Delivery
 from actcd.core.membership.downgrade import Downgrade
@@ -17,9 +17,6 @@ if TYPE_CHECKING:
 
 
 NO_DOWNGRADE = Downgrade()
-
-S_contra = TypeVar("S_contra", contravariant=True)
-A_co = TypeVar("A_co", covariant=True)
 
 
 class Tick(NamedTuple):
@@ -62,10 +59,10 @@ def send_through(actors: Sequence[Address[Barrier]], delivery: AnyDelivery) -> N
     delivery.send()
 
 
-class Question(Protocol[S_contra, A_co]):
+class Question[S, A](Protocol):
     """A value from state_questions.py or raft_questions.py. mypy takes the type of its reply from `answer`."""
 
-    def answer(self, state: S_contra, /) -> A_co:
+    def answer(self, state: S, /) -> A:
         """Return the answer. Only the owner of *state* calls this method."""
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, assert_never, final
+from typing import TYPE_CHECKING, assert_never, final, override
 
 import google_crc32c
 
@@ -25,7 +25,6 @@ from actcd.core.alarms.copy_mark import peer_hash
 from actcd.core.errors import Canceled, EtcdError, NotLeader
 from actcd.core.mvcc.upkeep.hashing import hash_at_zero, hash_kv_steps
 from actcd.net import supervision
-from actcd.override import override
 from actcd.services.http.peer import PeerNode
 
 if TYPE_CHECKING:
@@ -43,7 +42,7 @@ if TYPE_CHECKING:
     from actcd.core.mvcc.index.sorted_keys import SortedKeys
     from actcd.core.mvcc.upkeep.hashing import HashKv
     from actcd.core.mvcc.view import View
-    from actcd.core.steps import Steps, T
+    from actcd.core.steps import Steps
     from actcd.core.types import LeaseId, MemberId
     from actcd.net.rafthttp.headers import Identity
     from actcd.services.server import LeaseTimes
@@ -169,7 +168,7 @@ class PageNode(PeerNode):
     def run(self, steps: Steps[bytes], then: Callable[[bytes], None]) -> None:
         self._run_for_page(steps, then, READING)
 
-    def _run_for_page(self, steps: Steps[T], then: Callable[[T], None], priority: int) -> None:
+    def _run_for_page[T](self, steps: Steps[T], then: Callable[[T], None], priority: int) -> None:
         owner = supervision.owner()
 
         def end(outcome: T) -> None:

@@ -17,7 +17,7 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, Protocol, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol, Self, cast
 
 import pykka
 from pykka._envelope import Envelope  # Pykka does not export this class
@@ -29,7 +29,6 @@ from actcd.actors.runtime.scheduler import Scheduler, unsliced
 if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
 
-M = TypeVar("M")
 
 FatalHook = Callable[[str, BaseException], None]
 """Called with the name of the crashed actor and the exception. It returns, and the main thread ends the process
@@ -72,7 +71,7 @@ class Dispatcher(Protocol):
         """Call *tell*. Its messages to actors on the calling thread are delivered before this method returns."""
         tell()
 
-    def inline_ref(self, _address: Address[M], /) -> Address[M] | None:
+    def inline_ref[M](self, _address: Address[M], /) -> Address[M] | None:
         """Return an address whose tell() handles the message before it returns; None for actors on other threads.
 
         For use by actors of this dispatcher, except for messages to themselves.
@@ -91,7 +90,7 @@ class SchedulerTurn:
     """Sent by the dispatcher of an actor with a thread of its own: continue the actor's long work."""
 
 
-class NodeRef(pykka.ActorRef[Any], Generic[M]):
+class NodeRef[M](pykka.ActorRef[Any]):
     """The address of an actor. Messages to a stopped actor are dropped.
 
     Pykka's own reference raises an error in the sender. Actors stop one by one while replies are still in transit, and
@@ -108,7 +107,7 @@ class NodeRef(pykka.ActorRef[Any], Generic[M]):
         self.tell = actor.actor_inbox.tell  # type: ignore[assignment, method-assign]
 
 
-class NodeActor(pykka.ThreadingActor, Generic[M]):
+class NodeActor[M](pykka.ThreadingActor):
     """Base class of all actors. Subclasses implement setup, handle and teardown, which run under one guard."""
 
     needs_loop: ClassVar[bool] = False

@@ -6,20 +6,17 @@ union. Tests pass a list with a tell method instead. Actors know each other only
 
 from __future__ import annotations
 
-from typing import Any, Generic, NamedTuple, Protocol, TypeVar
-
-M = TypeVar("M")
-M_contra = TypeVar("M_contra", contravariant=True)
+from typing import Any, NamedTuple, Protocol
 
 
-class Address(Protocol[M_contra]):
+class Address[M](Protocol):
     """The address of a receiver of M. Sending never blocks or fails. The sender must not use the message afterwards."""
 
-    def tell(self, message: M_contra) -> None:
+    def tell(self, message: M) -> None:
         """Append *message* to the receiver's mailbox."""
 
 
-class Delivery(NamedTuple, Generic[M]):
+class Delivery[M](NamedTuple):
     """A message with its receiver, to be sent later."""
 
     to: Address[M]

@@ -12,10 +12,10 @@ from actcd.net.supervision import Owner, contain, owner, run
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.core.steps import Client, Steps, T
+    from actcd.core.steps import Client, Steps
 
 
-def supervised_steps(of: Owner | None, steps: Steps[T]) -> Steps[T]:
+def supervised_steps[T](of: Owner | None, steps: Steps[T]) -> Steps[T]:
     """Run a job of the scheduler for the owner *of*.  After a contained exception, its result is Canceled."""
     try:
         return (yield from steps)
@@ -45,7 +45,7 @@ class WorkerJob:
         """Run on the other thread; return the outcome for `end`."""
         try:
             return self._job()
-        except (EtcdError, JobCancelled):
+        except EtcdError, JobCancelled:
             raise  # WorkerActor expects these
         except Exception as error:  # noqa: BLE001 - the boundary
             self._error = error

@@ -29,7 +29,7 @@ from actcd.net.event_loop import EventLoop
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from actcd.actors.runtime.actor import FatalHook, M, Mailbox, NodeActor
+    from actcd.actors.runtime.actor import FatalHook, Mailbox, NodeActor
     from actcd.actors.runtime.address import Address
 
 DRAIN_MAX_S = 0.002
@@ -272,7 +272,7 @@ class LoopDispatcher:
         finally:
             self._drain()
 
-    def inline_ref(self, address: Address[M]) -> Address[M] | None:
+    def inline_ref[M](self, address: Address[M]) -> Address[M] | None:
         """Return an address that delivers immediately, within the current message; None for actors of other loops."""
         inbox = getattr(address, "actor_inbox", None)
         return InlineRef(self, inbox) if inbox in self._inboxes else None

@@ -7,12 +7,11 @@ loop has one, too.
 from __future__ import annotations
 
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 from actcd.actors.runtime.actor import Dispatcher, Mailbox, SchedulerTurn
 from actcd.actors.runtime.actor_stats import ActorStats
 from actcd.actors.runtime.scheduler import Scheduler
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable

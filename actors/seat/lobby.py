@@ -7,7 +7,7 @@ for clients, which therefore turn to another member.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar, assert_never, final
+from typing import TYPE_CHECKING, ClassVar, assert_never, final, override
 
 from actcd.actors.messages.common import Reply
 from actcd.actors.messages.metrics import Collect, Collected
@@ -20,7 +20,6 @@ from actcd.actors.seat.member import NO_APPLY
 from actcd.actors.seat.wire import ask_seat, serve_report
 from actcd.core.metrics import Sample
 from actcd.core.seats.report import REPORT_PATH, State
-from actcd.override import override
 from actcd.release import COMMIT, VERSION
 from actcd.services.http.exposition import CONTENT_TYPE, exposition
 from actcd.services.http.status import NO_SNIFF, PLAIN

@@ -5,7 +5,7 @@ Without limits and while nobody measures, it receives no messages.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, assert_never, final
+from typing import TYPE_CHECKING, Final, assert_never, final, override
 
 from actcd.actors.messages.apply import IgnoreChanges, ObserveChanges, ObserveFullStore
 from actcd.actors.messages.common import ConfigUpdate, Reply
@@ -27,7 +27,6 @@ from actcd.actors.usage.prefix_spaces import PrefixSpaces
 from actcd.core.printable import printable_key
 from actcd.core.usage.disk_usage import Usage, UsageCounter, main_prefixes
 from actcd.core.usage.stored_versions import stored_versions
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple, assert_never, final
+from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple, assert_never, final, override
 
 from actcd.actors.messages.apply import EmptyStoreLog
 from actcd.actors.messages.common import Reply, Tick
@@ -31,7 +31,6 @@ from actcd.actors.wal.full_disk import FullDiskTracker
 from actcd.actors.wal.stall_detector import StallDetector
 from actcd.core.metrics import SYNC_BOUNDS_S, Histogram, Sample
 from actcd.core.raft.messages import Snapshot  # noqa: TC001 - a compiled NamedTuple wants it when it runs
-from actcd.override import override
 from actcd.wal.errors import DiskFull
 from actcd.wal.write_scheduler import WriteScheduler
 

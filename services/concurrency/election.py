@@ -94,7 +94,7 @@ def resign(request: ResignRequest) -> Generator[Step, Message | None, ResignResp
     return ResignResponse(header=answer.header)
 
 
-def observe(request: LeaderRequest) -> Generator[Step, Message | None, None]:
+def observe(request: LeaderRequest) -> Generator[Step, Message | None]:
     """Send the current leader, or the first one to come, and then each further leader and value, without end."""
     prefix = prefix_of(request.name)
     try:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from google.protobuf.message import DecodeError, Message
 
@@ -45,8 +45,6 @@ if TYPE_CHECKING:
     from actcd.services.concurrency.steps import Step
     from actcd.services.server import EtcdServer
 
-M = TypeVar("M", bound=Message)
-A = TypeVar("A", bound=Message)
 
 TRANSIENT_ERRORS: Final = frozenset(
     each.text for each in (AuthOldRevision, MemberBehind, RequestTimeout, TooManyRequests)
@@ -80,7 +78,7 @@ def concurrency_streams(node: EtcdServer, routes: Routes) -> dict[str, StreamMet
     return {"/v3electionpb.Election/Observe": lambda stream: ObserveStream(node, routes, stream)}
 
 
-def _unary(
+def _unary[M: Message, A: Message](
     node: EtcdServer, routes: Routes, kind: type[M], steps: Callable[[M], Generator[Step, Message | None, A]]
 ) -> Callable[[Call, bytes], None]:
     def method(call: Call, payload: bytes) -> None:

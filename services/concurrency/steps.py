@@ -9,7 +9,7 @@ given up.  Steps after CallCancelled are still executed, to clean up.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple
 
 from google.protobuf.message import Message
 
@@ -35,8 +35,6 @@ from actcd.services.errors import status_of
 
 if TYPE_CHECKING:
     from collections.abc import Generator
-
-M = TypeVar("M", bound=Message)
 
 
 class UnaryCall(NamedTuple):
@@ -114,7 +112,9 @@ def fail(text: str) -> StepFailed:
     return StepFailed(Status(Code.UNKNOWN, text))
 
 
-def ask(method: str, request: Message, kind: type[M], *, is_bid: bool = False) -> Generator[Step, Message | None, M]:
+def ask[M: Message](
+    method: str, request: Message, kind: type[M], *, is_bid: bool = False
+) -> Generator[Step, Message | None, M]:
     """Make a unary call."""
     answer = yield UnaryCall(method, request, kind, is_bid)
     assert isinstance(answer, kind), answer
@@ -169,7 +169,7 @@ def first_create(prefix: bytes) -> RangeRequest:
     )
 
 
-def wait_deletes(prefix: bytes, revision: int) -> Generator[Step, Message | None, None]:
+def wait_deletes(prefix: bytes, revision: int) -> Generator[Step, Message | None]:
     """Wait until all keys below *prefix* that were created before *revision* are deleted.
 
     Only the newest of them is watched at any time, so a deletion wakes only the next client.

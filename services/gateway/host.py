@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol, override
 
-from actcd.override import override
 from actcd.services.costly import CostlyWork
 
 if TYPE_CHECKING:
@@ -13,8 +12,6 @@ if TYPE_CHECKING:
     from actcd.core.steps import Client, Steps
     from actcd.net.rpc import Context
     from actcd.services.server import EtcdServer, ReadWaiter, ReplyTarget
-
-T = TypeVar("T")
 
 
 class GatewayHost(Protocol):
@@ -25,7 +22,7 @@ class GatewayHost(Protocol):
     def call_later(self, timeout_s: float, then: Callable[[], None]) -> tuple[float, Callable[[], None]]:
         """Call *then* after *timeout_s*; return that time on the loop's clock, and a function that cancels the call."""
 
-    def parse(self, caller: Context, waiter: ReadWaiter, job: Callable[[], T], then: Callable[[T], None]) -> None:
+    def parse[T](self, caller: Context, waiter: ReadWaiter, job: Callable[[], T], then: Callable[[T], None]) -> None:
         """Run *job*, which parses a large request, on a worker.  *then* gets its result, or *waiter* a failure."""
 
     def encode(self, target: ReplyTarget, job: Callable[[], bytes], size_bytes: int) -> None:
@@ -49,7 +46,7 @@ class MemberHost(GatewayHost):
         return self._node.call_later(timeout_s, then)
 
     @override
-    def parse(self, caller: Context, waiter: ReadWaiter, job: Callable[[], T], then: Callable[[T], None]) -> None:
+    def parse[T](self, caller: Context, waiter: ReadWaiter, job: Callable[[], T], then: Callable[[T], None]) -> None:
         CostlyWork(self._node, waiter, job, then).begin(caller)
 
     @override

@@ -8,11 +8,10 @@ as the subprotocol ``Bearer, TOKEN``.
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, override
 
 from actcd.net.http1.websocket import VERSION, accepted
 from actcd.net.rpc import HttpResponder
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

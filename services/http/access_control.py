@@ -7,10 +7,9 @@ host-whitelist and cors; the Fetch standard for the meaning of the headers.
 from __future__ import annotations
 
 from enum import Enum
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, override
 
 from actcd.net.rpc import HttpResponder, Limits
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

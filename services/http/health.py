@@ -7,11 +7,10 @@ operations guide; the format of the responses is that of Kubernetes' health endp
 from __future__ import annotations
 
 from collections import Counter
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, override
 from urllib.parse import parse_qs
 
 from actcd.core.metrics import Sample
-from actcd.override import override
 from actcd.services.server import ReadWaiter
 
 if TYPE_CHECKING:

@@ -6,10 +6,9 @@ The samples are collected first, and then formatted on a worker's thread (servic
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, override
 
 from actcd.core.metrics import Sample
-from actcd.override import override
 from actcd.services.server import ReplyTarget
 
 if TYPE_CHECKING:

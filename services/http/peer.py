@@ -220,7 +220,7 @@ class PeerHandler:
             return
         try:
             revision = json.loads(request.body).get("revision", 0)
-        except (ValueError, AttributeError, RecursionError):
+        except ValueError, AttributeError, RecursionError:
             revision = None
         if not isinstance(revision, int) or not -(1 << 63) <= revision < 1 << 63:
             self._refuse(responder, HTTPStatus.BAD_REQUEST, "error unmarshalling request")

@@ -71,7 +71,7 @@ def promote_outcome(status: int, body: bytes) -> list[bytes] | EtcdError | None:
     if status == HTTPStatus.OK:
         try:
             members = [member_from_fields(fields) for fields in json.loads(body)]
-        except (ValueError, TypeError, AttributeError, MalformedMember, RecursionError):
+        except ValueError, TypeError, AttributeError, MalformedMember, RecursionError:
             return None
         return [
             field(tags.MEMBER_LIST_RESPONSE_MEMBERS, encode_member(member))
@@ -140,7 +140,7 @@ def decode_hash_response(status: int, body: bytes, revision: int, *, is_latest: 
         fields = json.loads(body)
         made, at = fields.get("hash", 0), fields.get("hash_revision", 0 if is_latest else revision)
         compact_revision, current = fields.get("compact_revision", 0), fields.get("header", {}).get("revision", 0)
-    except (ValueError, AttributeError, RecursionError):
+    except ValueError, AttributeError, RecursionError:
         made = at = compact_revision = current = None
     if not all(type(number) is int for number in (made, at, compact_revision, current)):
         return PeerHashError(f"its response is not a hash: {text}", for_good=False)
@@ -153,6 +153,6 @@ def decode_revision(body: bytes) -> int:
     """Return the member's current revision in its response with any hash; 0 if it has none."""
     try:
         revision = json.loads(body)["header"]["revision"]
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         return 0
     return revision if type(revision) is int and revision > 0 else 0

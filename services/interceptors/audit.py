@@ -7,13 +7,12 @@ beginning of the response, which has the header.  The observer decodes them.
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, override
 
 from google.protobuf.message import DecodeError
 
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
 from actcd.net.rpc import OK, ClosedStreamHandler, Code, Routes, Status, Stream, StreamHandler, piece_sender
-from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchRequest, WatchResponse
 from actcd.services.interceptors.auth import CallWrapper
 

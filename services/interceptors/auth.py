@@ -8,12 +8,11 @@ of a flag.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, override
 
 from actcd.core.auth.rules import ANONYMOUS
 from actcd.core.errors import AuthOldRevision, EtcdError, without_traceback
 from actcd.net.rpc import Call, Code, StreamHandler
-from actcd.override import override
 from actcd.services.decode import unreadable
 from actcd.services.errors import status_of, undecodable_message
 

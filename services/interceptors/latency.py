@@ -6,11 +6,10 @@ open.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, override
 
 from actcd.core.metrics import DEFRAG_BOUNDS_S, HASH_BOUNDS_S, Histogram, Sample
 from actcd.net.rpc import Code, Routes, StreamHandler
-from actcd.override import override
 from actcd.services.interceptors.auth import ObservedCall
 from actcd.services.interceptors.grpc_metrics import kind_of
 

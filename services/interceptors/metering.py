@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from itertools import chain
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, override
 
 from actcd.core.usage.load import Load
 from actcd.net.rpc import ClosedStreamHandler
-from actcd.override import override
 from actcd.services.interceptors.auth import CallWrapper
 
 if TYPE_CHECKING:
@@ -16,8 +15,6 @@ if TYPE_CHECKING:
     from actcd.core.usage.load import LoadRow, RequestOrigin
     from actcd.core.usage.rates import Rate
     from actcd.net.rpc import Call, Status, Stream, StreamHandler, StreamMethod, UnaryMethod
-
-T = TypeVar("T")
 
 
 class LoadMeter:
@@ -33,7 +30,7 @@ class LoadMeter:
         self.open_reads: dict[Rate, dict[MeteredCall, Callable[[Rate], None]]] = {}
         """The reads that have sent nothing yet, by their rates of bytes, each with the function that refuses it."""
 
-    def timed_job(self, job: Callable[[], T], spent_s: list[float]) -> T:
+    def timed_job[T](self, job: Callable[[], T], spent_s: list[float]) -> T:
         """Run *job* on any thread, and append its processor time to *spent_s*."""
         began_s = self.thread_s()
         try:

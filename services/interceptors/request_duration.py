@@ -9,12 +9,11 @@ one turn have the same start time.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, override
 
 from actcd.core.apply.entry_kinds import METRIC_LABELS
 from actcd.core.metrics import APPLY_BOUNDS_S, SYNC_BOUNDS_S, Distribution, Histogram, Sample
 from actcd.net.rpc import Code
-from actcd.override import override
 from actcd.services.decode import reply_with
 from actcd.services.interceptors.auth import ObservedCall
 

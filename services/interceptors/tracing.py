@@ -7,10 +7,9 @@ pass through here.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, override
 
 from actcd.net.rpc import Code, Routes, Status, StreamHandler
-from actcd.override import override
 from actcd.services.interceptors.auth import ObservedCall
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ that revision ends the stream.  Spec: RangeStream in etcd 3.7's API.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, override
 
 from google.protobuf.message import DecodeError
 
@@ -20,7 +20,6 @@ from actcd.core.steps import Meter, joined, size_of
 from actcd.core.wire import tags
 from actcd.core.wire.varint import varint
 from actcd.net.rpc import Code, Status
-from actcd.override import override
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.errors import status_of, undecodable_message
 from actcd.services.server import LongCall, ReadWaiter

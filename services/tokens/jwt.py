@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 import re
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, override
 
 import jwt
 from cryptography import x509
@@ -21,7 +21,6 @@ from jwt.algorithms import HMACAlgorithm
 from actcd.core.auth.rules import AuthInfo, AuthRules
 from actcd.core.errors import VerifyOnly
 from actcd.net.tls.pem import tidy
-from actcd.override import override
 from actcd.services.tokens.provider import JwtKeyError, StatelessTokenProvider
 
 if TYPE_CHECKING:
@@ -174,7 +173,7 @@ class JwtTokenProvider(StatelessTokenProvider):
             if not _FORM.fullmatch(token):
                 return None
             claims = json.loads(_JWS.decode(token, _bound(keys.public, keys.algorithm), algorithms=[keys.algorithm]))
-        except (jwt.PyJWTError, ValueError):
+        except jwt.PyJWTError, ValueError:
             return None  # ValueError: lone surrogates, or numbers with too many digits
         if not isinstance(claims, dict):
             return None
@@ -186,7 +185,7 @@ class JwtTokenProvider(StatelessTokenProvider):
         try:
             user.encode()
             return _Claims(AuthInfo(user, max(int(revision), 0)), not_before_s, end_s)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return None
 
 

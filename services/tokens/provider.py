@@ -5,12 +5,11 @@ Each listener has its own provider.  A provider maps tokens to users; core/auth/
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, override
 
 from actcd.core.auth.rules import AuthInfo, AuthRules
 from actcd.core.auth.tokens import LETTERS, WORD_LENGTH, SimpleTokens, index_of, is_well_formed
 from actcd.core.errors import AuthFailed
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import heapq
 from collections import deque
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate
 
 import structlog
 
@@ -23,11 +23,9 @@ if TYPE_CHECKING:
 
     from pykka._envelope import Envelope
 
-    from actcd.actors.runtime.actor import Dispatcher, M, NodeActor
+    from actcd.actors.runtime.actor import Dispatcher, NodeActor
     from actcd.actors.runtime.address import Address, AnyDelivery
 
-P = ParamSpec("P")
-A = TypeVar("A", bound="NodeActor[Any]")
 
 DELIVERIES_MAX = 100_000
 """More than any test needs. An actor that sends itself messages forever causes an error instead of a hang."""
@@ -94,15 +92,19 @@ class TestDispatcher:
         """Call *tell*. Only the test delivers messages."""
         tell()
 
-    def inline_ref(self, _address: Address[M]) -> Address[M] | None:
+    def inline_ref[M](self, _address: Address[M]) -> Address[M] | None:
         """Return None: only the test delivers messages."""
         return None
 
-    def build(self, make: Callable[Concatenate[Dispatcher, P], A], *args: P.args, **kwargs: P.kwargs) -> A:
+    def build[**P, A: NodeActor[Any]](
+        self, make: Callable[Concatenate[Dispatcher, P], A], *args: P.args, **kwargs: P.kwargs
+    ) -> A:
         """Return an actor whose setup has not run."""
         return make(self, *args, **kwargs)
 
-    def spawn(self, make: Callable[Concatenate[Dispatcher, P], A], *args: P.args, **kwargs: P.kwargs) -> A:
+    def spawn[**P, A: NodeActor[Any]](
+        self, make: Callable[Concatenate[Dispatcher, P], A], *args: P.args, **kwargs: P.kwargs
+    ) -> A:
         """Return an actor whose setup has run. Messages sent during the setup are not delivered yet."""
         actor = self.build(make, *args, **kwargs)
         self.start(actor)

@@ -34,18 +34,15 @@ class Lister(ExtensionActor):
     def check(self, write: Decimal) -> None: ...
 """
 FUTURE = "from __future__ import annotations"
-# Only newer Pythons can run the other forms.
-DEFERRED = [FUTURE, *[""] * (sys.version_info >= (3, 14))]
-ALIAS = "from typing_extensions import TypeAliasType\nNames = TypeAliasType('Names', list[str])"
-ALIASES = [(ALIAS, "Names | None", ["x"], ["x"])]
-if sys.version_info >= (3, 12):
-    ALIASES += [
-        ("type Names = list[str]", "Names", ["x"], ["x"]),
-        ("type Port = int\ntype Ports = dict[str, Port]", "Ports", {"a": "1"}, {"a": 1}),
-        ("type Pair[A, B] = tuple[B, A]", "Pair[int, str]", ["1", "2"], ("1", 2)),
-        ("type Tree = dict[str, Tree] | int", "Tree", {"a": {"b": "1"}}, {"a": {"b": 1}}),
-        ("type Wait = Annotated[float, Input.DURATION]", "Wait", 2, 2.0),
-    ]
+DEFERRED = [FUTURE, ""]
+ALIASES = [
+    ("type Names = list[str]", "Names | None", ["x"], ["x"]),
+    ("type Names = list[str]", "Names", ["x"], ["x"]),
+    ("type Port = int\ntype Ports = dict[str, Port]", "Ports", {"a": "1"}, {"a": 1}),
+    ("type Pair[A, B] = tuple[B, A]", "Pair[int, str]", ["1", "2"], ("1", 2)),
+    ("type Tree = dict[str, Tree] | int", "Tree", {"a": {"b": "1"}}, {"a": {"b": 1}}),
+    ("type Wait = Annotated[float, Input.DURATION]", "Wait", 2, 2.0),
+]
 
 
 @pytest.fixture
@@ -82,4 +79,4 @@ def test_an_alias_stands_for_its_type(load, aliases, hint, given, expected):
 
 def test_a_wrong_value_is_refused_with_the_type_behind_its_alias(load):
     with pytest.raises(ExtensionLoadError, match="must be a list of texts, not 1"):
-        load(HEAD + ALIAS + OPTIONS.format("Names"), 1)
+        load(HEAD + "type Names = list[str]" + OPTIONS.format("Names"), 1)

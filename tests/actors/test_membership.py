@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -44,7 +44,6 @@ from tests.support.fakes import FakeMailbox
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-K = TypeVar("K")
 
 LOCAL, SECOND, LEARNER = MemberId(1), MemberId(2), MemberId(3)
 TIMEOUT_S = 7.0
@@ -90,7 +89,7 @@ class FakeNode:
 class Kept(FakeMailbox):
     """A mailbox whose messages can be removed by type."""
 
-    def pick(self, kind: type[K]) -> list[K]:
+    def pick[K](self, kind: type[K]) -> list[K]:
         """Remove and return the messages of one type."""
         picked = self.of(kind)
         self.messages[:] = [message for message in self.messages if type(message) is not kind]

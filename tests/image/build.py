@@ -19,7 +19,7 @@ from tempfile import TemporaryDirectory
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "build" / "image"
 MANIFEST = FOLDER / "image.json"
-SUITES = {"docker.io/library/python:3.13-slim": "trixie"}
+SUITES = {"docker.io/library/python:3.14-slim": "forky"}
 PACKAGES = "ca-certificates,netbase,python3,python3-venv,python-is-python3,libpython3-dev"
 PATH = "/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
 CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"

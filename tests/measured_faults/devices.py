@@ -52,7 +52,7 @@ class _Server:
                     self.take(bytes(buffer[: os.readv(self.device, [buffer])]))
                 while self.due and self.due[0][0] <= time.monotonic():
                     os.write(self.device, heapq.heappop(self.due)[2])
-            except (FileNotFoundError, BlockingIOError):
+            except FileNotFoundError, BlockingIOError:
                 pass  # the request was withdrawn
             except OSError as error:
                 if error.errno in (errno.ENODEV, errno.ECONNABORTED):

@@ -76,7 +76,7 @@ def main() -> int:
                 is_full=is_full,
             )
             print(verdict, flush=True)
-        except (Exception, Failure, BaseExceptionGroup):  # noqa: BLE001 - reported
+        except Exception, Failure, BaseExceptionGroup:  # noqa: BLE001 - reported
             print(f"seed {seed} failed: {traceback.format_exc()}")
             through = f" THROUGH={options.through}" if proxy else ""
             print(f"replay: make nemesis SEED={seed} PROGRAMS={','.join(named)}{through}", flush=True)

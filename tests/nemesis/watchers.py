@@ -60,7 +60,7 @@ class Watcher:
                     async with asyncio.timeout(stay_s):
                         # etcd 3.5.1 reports progress ahead of events that it has not sent (its issue 15220).
                         await self._follow(channels[member.name], asks_progress=member.program.name != "etcd")
-                except (grpc.aio.AioRpcError, asyncio.InvalidStateError, TimeoutError):
+                except grpc.aio.AioRpcError, asyncio.InvalidStateError, TimeoutError:
                     pass  # the member stopped, or the watcher changes to another one
                 await asyncio.sleep(RETRY_S)
         finally:

@@ -53,7 +53,7 @@ def library_fields(decoder, block):
         if block[end] & 0xE0 == 0x20:
             try:
                 deepcopy(decoder).decode(block[:end], raw=True)
-            except (hpack.HPACKError, IndexError):
+            except hpack.HPACKError, IndexError:
                 continue  # the byte is inside a field, or the block is invalid
             return [*decoder.decode(block[:end], raw=True), *library_fields(decoder, block[end:])]
     return decoder.decode(block, raw=True)
@@ -70,7 +70,7 @@ def test_decoder_rejects_the_same_input_as_the_library(blocks: list[bytes]) -> N
         expected: list[tuple[bytes, bytes]] | None
         try:
             expected = [(bytes(name), bytes(value)) for name, value in library_fields(theirs, block)]
-        except (hpack.HPACKError, IndexError):
+        except hpack.HPACKError, IndexError:
             expected = None
         try:
             fields_seen = ours.decode(block).fields

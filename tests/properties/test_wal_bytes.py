@@ -155,7 +155,7 @@ def test_no_bytes_break_the_reader(data: bytes) -> None:
     for snapshot in sorted(valid_snapshots(FOLDER, fs)) or [(Index(0), Term(0))]:
         try:
             log, replay = WriteAheadLog.open(FOLDER, fs, snapshot, segment_size_bytes=3000)
-        except (WalCorrupt, SnapshotNotFound):
+        except WalCorrupt, SnapshotNotFound:
             continue
         log.append([Entry(Term(1 << 60), Index(log_end(snapshot[0], replay.entries)), EntryType.NORMAL, b"x")], None)
         log.close()

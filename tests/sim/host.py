@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Protocol
 
 from pykka._envelope import Envelope
 
@@ -33,9 +33,6 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.core.raft.messages import Snapshot
     from tests.sim.schedule import Mailbox, Schedule
-
-P = ParamSpec("P")
-M = TypeVar("M")
 
 
 BOOT_DATE_S = 1_600_000_000.0
@@ -241,7 +238,7 @@ class SimDispatcher:
         """Call *tell*.  The schedule delivers the messages."""
         tell()
 
-    def inline_ref(self, address: Address[M]) -> Address[M] | None:
+    def inline_ref[M](self, address: Address[M]) -> Address[M] | None:
         inbox = getattr(address, "actor_inbox", None)
         return SimNear(inbox) if isinstance(inbox, SimInbox) and inbox.dispatcher is self else None
 
@@ -336,7 +333,7 @@ class SimHost:
             self._loops[name] = self.own_thread()
         return self._loops[name]
 
-    def spawn(
+    def spawn[**P, M](
         self,
         dispatcher: Dispatcher,
         make: Callable[Concatenate[Dispatcher, P], NodeActor[M]],

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, override
 
-from actcd.override import override
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.testing.history.revisions import Failure, Revisions
 

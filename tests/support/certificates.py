@@ -366,5 +366,5 @@ def is_accepted(context: ssl.SSLContext, port: int) -> bool:
         ):
             connection.sendall(b"GET /version HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
             return connection.recv(100).startswith(b"HTTP/1.1 ")
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return False

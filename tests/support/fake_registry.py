@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from actcd.daemon.discovery.registry import Listing, Registration, Unavailable
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-
-T = TypeVar("T")
 
 
 class FakeRegistry:
@@ -68,7 +66,7 @@ class Eager:
         """Record the duration."""
         self.slept_s.append(seconds)
 
-    def wait_for(self, work: Callable[[], T]) -> T:
+    def wait_for[T](self, work: Callable[[], T]) -> T:
         """Run *work* immediately."""
         return work()
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from actcd.net.rpc import OK
 
@@ -10,8 +10,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from actcd.net.rpc import Status
-
-K = TypeVar("K")
 
 
 class FakeClock:
@@ -50,11 +48,11 @@ class FakeMailbox:
         self.messages.clear()
         return taken
 
-    def of(self, kind: type[K]) -> list[K]:
+    def of[K](self, kind: type[K]) -> list[K]:
         """Return the messages of one kind, oldest first."""
         return [message for message in self.messages if type(message) is kind]
 
-    def last(self, kind: type[K]) -> K:
+    def last[K](self, kind: type[K]) -> K:
         """Return the latest message of one kind."""
         return self.of(kind)[-1]
 

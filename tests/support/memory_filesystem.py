@@ -7,11 +7,10 @@ from __future__ import annotations
 
 import errno
 import os
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Literal, override
 
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import SECTOR_SIZE_BYTES, File, FileSystem
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -6,7 +6,7 @@ import datetime as dt
 import ipaddress
 import os
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
@@ -29,7 +29,7 @@ KEY_USAGES: Final = (
     "encipher_only",
     "decipher_only",
 )
-Key: TypeAlias = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
+type Key = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
 
 @dataclass(frozen=True)

@@ -6,10 +6,8 @@ import pytest
 
 EXPECTED = (
     "this etcd may report progress before earlier events",  # 3.5.1; the same test runs with the newest etcd
-    "inspect has a public marker",  # since Python 3.12
     "this Python hides OpenSSL's functions",
     "this Python builds plyvel from source",  # Python 3.15
-    "nest_asyncio does not support it",  # Python 3.14
 )
 """Beginnings of the reasons of skips that no installation or permission would prevent."""
 EXPECTED_ON_MACOS = (

@@ -10,7 +10,7 @@ from tests.support.suites import FAST, TESTS, suite_of
 
 SKIPPING = """
 import pytest
-def test_listed(): pytest.skip("inspect has a public marker")
+def test_listed(): pytest.skip("this Python builds plyvel from source")
 def test_in_the_body(): pytest.skip("no curl")
 @pytest.mark.skipif(True, reason="no root")
 def test_by_a_mark(): pass

@@ -77,7 +77,7 @@ class Member(MachineMember):
         self.control = f"{self.address}:{CONTROL_PORT}"
         """An endpoint without TLS, which gets no load."""
 
-    def found(self, members: Sequence["Member"], authority: Authority) -> None:
+    def found(self, members: Sequence[Member], authority: Authority) -> None:
         issued, url = authority.issue(self.name, dns=(), addresses=(self.address,)), f"https://{self.endpoint}"
         self.settings = {
             "data-dir": self.disk.path / "data",

@@ -134,9 +134,9 @@ class Connection:
 def read_watches(
     port: int,
     keys: Sequence[Sequence[bytes]],
-    created: "Synchronized[int]",
-    delivered: "Synchronized[int]",
-    stop: "Synchronized[int]",
+    created: Synchronized[int],
+    delivered: Synchronized[int],
+    stop: Synchronized[int],
 ) -> None:
     """Watch each of *keys*, a list for each connection, until *stop* is not 0.
 

@@ -10,10 +10,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from functools import cache
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, override
 
 from actcd.net.ports import reserve_port
-from actcd.override import override
 from tests.e2e.cluster import Cluster, MemberProcess
 from tests.e2e.harness import ROOT, Server, running
 from tests.support.pki import Authority

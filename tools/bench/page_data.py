@@ -84,7 +84,7 @@ class Results(NamedTuple):
     rows: Mapping[str, Conditions]
     figures: Sequence[Figure]
 
-    def with_row(self, row: str, conditions: Conditions, figures: Iterable[Figure]) -> "Results":
+    def with_row(self, row: str, conditions: Conditions, figures: Iterable[Figure]) -> Results:
         """Return these results with *row* replaced in its place, or added at the end."""
         rows = {**self.rows, row: conditions}
         kept = [figure for figure in self.figures if figure.row != row]
@@ -119,7 +119,7 @@ def record(path: Path, rows: Iterable[str], measure: Callable[[str], Sequence[Fi
         began_s, stolen_share = time.monotonic(), watch_steal_time()
         try:
             figures = measure(row)
-        except (Exception, SystemExit):  # noqa: BLE001 - the other rows are still worth measuring
+        except Exception, SystemExit:  # noqa: BLE001 - the other rows are still worth measuring
             traceback.print_exc()
             failed.append(row)
             continue

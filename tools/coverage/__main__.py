@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from tools.coverage import recorder, report
-from tools.pythons import ROOT, candidates, one_of_each
+from tools.pythons import ROOT
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -43,10 +43,7 @@ def read_sources() -> dict[str, str]:
 
 def install_recorder(offsets: Mapping[str, int], marks: Path) -> None:
     """Create the environment, and make its processes record in *marks*."""
-    pythons = [path for version, path in one_of_each(candidates()).items() if version not in {"3.11", "3.12"}]
-    if not pythons:
-        raise SystemExit("make coverage needs Python 3.13 or later, on the path or as a version of pyenv")
-    if failure := make(f"PYTHON={pythons[0]}", f"{VENV.relative_to(ROOT)}/dev.stamp"):
+    if failure := make(f"PYTHON={sys.executable}", f"{VENV.relative_to(ROOT)}/dev.stamp"):
         raise SystemExit(failure)
     index = FOLDER / "index"
     roots = (ROOT, ROOT / ".editable")

@@ -85,4 +85,4 @@ def table(history: Mapping[Part, Sequence[Run]], source: Source, scale: float) -
         rows.append((part.name, verdict(part, runs, source, scale), *cells))
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     lines = [rows[0], ["-" * width for width in widths], *rows[1:]]
-    return "\n".join(f"| {' | '.join(map(str.ljust, line, widths))} |" for line in lines)
+    return "\n".join(f"| {' | '.join(map(str.ljust, line, widths, strict=False))} |" for line in lines)

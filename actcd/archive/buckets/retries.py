@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import math
 import time
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import Busy, Disconnected
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-T = TypeVar("T")
 
 _FIRST_PAUSE_S: Final = 0.25
 _PAUSE_S_MAX: Final = 2.0
@@ -35,7 +34,7 @@ class Retries:
         self._has_succeeded = False
         self._reported_s = -math.inf
 
-    def run(self, request: Callable[[], T]) -> T:
+    def run[T](self, request: Callable[[], T]) -> T:
         """Return the result of *request*, or raise its last error."""
         deadline_s = self._clock() + self._timeout_s
         pause_s = _FIRST_PAUSE_S

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from hashlib import blake2b
 from itertools import takewhile
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -19,7 +19,7 @@ WINDOW: Final = 32
 """Number of revisions that are compared. One is not enough: the same client may write the same value to two stores."""
 _SIZE_BYTES: Final = 4
 
-Digests: TypeAlias = "Mapping[int, int]"
+type Digests = Mapping[int, int]
 """The digest of each revision."""
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.buckets.objects import Objects, open_objects
 from actcd.archive.errors import NoSuchObject
@@ -69,7 +69,7 @@ class Span(NamedTuple):
     size_bytes: int
 
 
-Moment: TypeAlias = int | str | datetime | Point
+type Moment = int | str | datetime | Point
 """A revision, a time such as "2026-12-23 10:15" or "10 minutes ago", a date, or a state that was found before."""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import lru_cache
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import ArchiveError, BrokenTimeline, ColdObject, DamagedSegment, NoSuchObject, Unreadable
 from actcd.archive.format.catalog import CHANGES, Catalog, NotCovered
@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from actcd.archive.format.segment import Segment
     from actcd.archive.timelines.lineage import Line
 
-T = TypeVar("T")
 
 _SEGMENTS_OPEN_MAX: Final = 512
 _REQUESTS_MAX: Final = 16
@@ -74,7 +73,7 @@ class Listing:
             raise NotCovered(f"{self.objects.url} contains no timeline {number}")
         return found
 
-    def again(self, read: Callable[[], T]) -> T:
+    def again[T](self, read: Callable[[], T]) -> T:
         """Return the result of *read*. If it misses a segment, list the archive again, and repeat it."""
         for _ in range(_LISTINGS_MAX):
             before = [each.timeline.entries for each in self.lines]
@@ -142,7 +141,7 @@ class Listing:
             except DamagedSegment as error:
                 self.warn(f"{error}. If another store has written it, that store had its own revision {revision}")
 
-    def each(self, entries: Sequence[Entry], read: Callable[[Segment], T]) -> Iterator[T]:
+    def each[T](self, entries: Sequence[Entry], read: Callable[[Segment], T]) -> Iterator[T]:
         """Yield the result of *read* for each segment, in order."""
         if min(len(entries), _REQUESTS_MAX) <= 1:
             yield from (read(self.open(entry)) for entry in entries)

@@ -17,7 +17,7 @@ def read_peer_urls(objects: Objects, timeline: int) -> tuple[str, ...]:
     """Return none if the object is missing or unreadable. Raises ObjectsError."""
     try:
         return tuple(map(str, json.loads(read_descriptor(objects, _path(timeline)))["peer_urls"]))
-    except (NoSuchObject, ColdObject, KeyError, TypeError, ValueError):
+    except NoSuchObject, ColdObject, KeyError, TypeError, ValueError:
         return ()
 
 

@@ -41,7 +41,7 @@ def renew_descriptor(objects: Objects, path: str, data: bytes) -> None:
     """Make *data* readable under *path*: as the descriptor, or as a copy if that is cold and cannot be replaced."""
     try:
         change_descriptor(objects, path, data)
-    except (ColdObject, Denied):
+    except ColdObject, Denied:
         if not _is_cold(objects, path):
             raise
         with suppress(ObjectExists):  # another writer was faster

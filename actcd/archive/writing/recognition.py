@@ -219,7 +219,7 @@ def check_duplicates(source: Source, objects: Objects, later: Sequence[Line], si
     recent = [line for line in later if any(each.last_revision > since_revision for each in line.timeline.changes)]
     try:
         tip = find_timeline(source, objects, recent)
-    except (ColdObject, OtherHistory):
+    except ColdObject, OtherHistory:
         return
     if tip.is_confirmed and max(tip.known.digests, default=0) > since_revision:
         raise BrokenTimeline(f"another writer archives this store in timeline {tip.line.number}")

@@ -60,7 +60,7 @@ def adopt(source: Source, objects: Objects, now_ms: int, sleep: Callable[[float]
     lines = lines_of(objects, list_recent(objects))
     try:
         own = find_timeline(source, objects, lines).line
-    except (ColdObject, OtherHistory):
+    except ColdObject, OtherHistory:
         own = None
     others = [each for each in lines if each is not own]
     if _are_written(objects, [each.timeline for each in others], sleep):

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, override
 
 from prometheus_client import start_http_server
 from prometheus_client.core import CollectorRegistry, CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from actcd.cli.client.errors import CommandError
-from actcd.override import override
 from actcd.services.http.metric_families import FAMILIES
 
 if TYPE_CHECKING:

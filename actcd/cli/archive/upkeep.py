@@ -100,7 +100,7 @@ def _verify(given: Invocation) -> None:
                 put_line(fault)
         try:
             plan = prepare(archive, archive.point(), folder, progress)
-        except (MissingKey, ObjectsError):
+        except MissingKey, ObjectsError:
             raise
         except ArchiveError as error:
             faults.append(str(error))

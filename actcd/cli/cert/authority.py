@@ -1,6 +1,6 @@
 """Creates a certificate authority (CA), and signs certificates with it. All data is PEM; folder.py handles the files.
 
-Invalid data raises ValueError. The extensions are those that RFC 5280 requires, because Python 3.13 and
+Invalid data raises ValueError. The extensions are those that RFC 5280 requires, because Python and
 `openssl verify -x509_strict` check them.
 """
 
@@ -69,7 +69,7 @@ class Authority:
         read = x509.load_pem_x509_certificate(certificate)
         try:
             read.verify_directly_issued_by(self._certificate)
-        except (ValueError, TypeError, InvalidSignature):
+        except ValueError, TypeError, InvalidSignature:
             return False
         return True
 
@@ -130,7 +130,7 @@ def _builder(holder: Holder, key: _Key, until: dt.datetime, *, is_authority: boo
 def _read_key(key: bytes) -> _Key:
     try:
         read = serialization.load_pem_private_key(key, None)
-    except (TypeError, ValueError, UnsupportedAlgorithm):
+    except TypeError, ValueError, UnsupportedAlgorithm:
         read = None
     if not isinstance(read, _Key):
         raise ValueError("the key is not an unencrypted RSA or elliptic-curve key in PEM")  # noqa: TRY004 - a file's content

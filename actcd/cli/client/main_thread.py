@@ -8,7 +8,7 @@ from __future__ import annotations
 import signal
 from contextlib import suppress
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.errors import CommandError
 from actcd.cli.signals import end_on
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
     from actcd.client.blocking.workers import Workers
 
-T = TypeVar("T")
 
 _INTERRUPTS: Final = (signal.SIGINT, signal.SIGTERM)
 
@@ -28,7 +27,7 @@ class Interrupted(CommandError):
     """A signal has ended the wait."""
 
 
-class Task(Generic[T]):
+class Task[T]:
     """A function that runs on another thread."""
 
     def __init__(self) -> None:
@@ -67,7 +66,7 @@ class MainThread:
 
         signal.signal(number, on_signal)
 
-    def start(self, function: Callable[[], T]) -> Task[T]:
+    def start[T](self, function: Callable[[], T]) -> Task[T]:
         """Run *function* on another thread."""
         task: Task[T] = Task()
 
@@ -81,7 +80,7 @@ class MainThread:
         self._workers.start(run, "command")
         return task
 
-    def do(self, function: Callable[[], T]) -> T:
+    def do[T](self, function: Callable[[], T]) -> T:
         """Return the result of *function*.  Raises its exceptions, or Interrupted."""
         task = self.start(function)
         self.wait_until(lambda: task.is_done or self.is_interrupted)

@@ -66,7 +66,7 @@ def _meant(part: re.Match[str], text: str) -> bytes:
     code = int(value, 8 if kind == "o" else 16)
     try:
         return chr(code).encode() if kind in {"u", "U"} else bytes([code])
-    except (ValueError, OverflowError):  # not a character, or not a byte
+    except ValueError, OverflowError:  # not a character, or not a byte
         _refuse(text)
 
 

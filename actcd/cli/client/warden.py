@@ -160,7 +160,7 @@ def _id_of(get_id: Callable[[int], int], process_id: int) -> int | None:
 def _send(process_id: int, number: int) -> bool:
     try:
         os.kill(process_id, number)
-    except (ProcessLookupError, PermissionError):
+    except ProcessLookupError, PermissionError:
         return False
     return True
 

@@ -6,12 +6,11 @@ A file gets its final name only when it is complete and its SHA-256 is correct.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, BinaryIO
+from typing import TYPE_CHECKING, BinaryIO, override
 
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.client.blocking.admin import Admin
 from actcd.client.snapshot_file import SnapshotFile, SnapshotReceiver
-from actcd.override import override
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -7,7 +7,7 @@ member does not import this module: config/flags.py checks its flags, to report 
 from __future__ import annotations
 
 from dataclasses import fields, replace
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.cli.command import BadArguments, Command, Word
 from actcd.cli.help import help_of
@@ -26,8 +26,6 @@ if TYPE_CHECKING:
 
     from actcd.config.value_types import ValueType
 
-Flags = TypeVar("Flags", GatewayFlags, ProxyFlags)
-
 
 def _option(name: str, kind: ValueType[Any], default: Any, meaning: str, **more: Any) -> Option[Any]:
     choices = tuple(filter(None, kind.name.split("|"))) if "|" in kind.name else ()
@@ -39,7 +37,7 @@ def _option(name: str, kind: ValueType[Any], default: Any, meaning: str, **more:
     )
 
 
-def _proxy(name: str, meaning: str, flags: type[Flags]) -> Command:
+def _proxy[Flags: (GatewayFlags, ProxyFlags)](name: str, meaning: str, flags: type[Flags]) -> Command:
     options = (_option(each.name.replace("_", "-"), default=each.default, **each.metadata) for each in fields(flags))
     return Command(name, meaning, commands=(Command("start", meaning, options=tuple(options)),))
 
@@ -91,7 +89,9 @@ def member() -> Command:
     return Command("", meaning, options=options)
 
 
-def read_start(proxy: Command, flags: type[Flags], arguments: Sequence[str]) -> Flags | HelpWanted:
+def read_start[Flags: (GatewayFlags, ProxyFlags)](
+    proxy: Command, flags: type[Flags], arguments: Sequence[str]
+) -> Flags | HelpWanted:
     """Return the flags in the arguments of a proxy. Raises BadArguments.
 
     As in etcd, flags may precede the word `start`, and further words are ignored.

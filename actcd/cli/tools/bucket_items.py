@@ -30,7 +30,7 @@ def describe_item(bucket: bytes, key: bytes, value: bytes, *, values: bool) -> s
             return _revision(key, value, values=values)
         reader = _READERS.get(bucket)
         return printable(reader(key, value)) if reader else raw(key, value, values=values)
-    except (DecodeError, ValueError, KeyError, IndexError):
+    except DecodeError, ValueError, KeyError, IndexError:
         return raw(key, value, values=values)
 
 

@@ -168,7 +168,7 @@ def _holds_newer(place: Place, wal_dir: Path, target: Version) -> bool:
     """Return whether the log contains requests that a member of the release *target* would not support."""
     try:
         return any(_is_newer(entry, target) for entry in member_log(wal_dir, place.store.parent / "snap").entries)
-    except (DecodeError, MalformedVersion, WalCorrupt):
+    except DecodeError, MalformedVersion, WalCorrupt:
         return True
 
 

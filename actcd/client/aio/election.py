@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from contextlib import aclosing, suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 from actcd.client.aio.callbacks import notify
 from actcd.client.aio.lease import wait_for_loss
@@ -41,7 +41,6 @@ if TYPE_CHECKING:
     from actcd.client.items import Value
     from actcd.client.recipes import Queueing
 
-T = TypeVar("T")
 
 _OF_THE_STORE = (Compacted, Conflict, FutureRevision, LeaseLost, LeaseNotFound, NoSpace)
 """Errors that follow from the state of the store, which may be another one in the next term."""
@@ -99,7 +98,7 @@ class AsyncElection(AsyncTenure):
         await self._resign(may_raise=place is not None and not place.is_failing)
 
     @coroutine_function
-    def run(self, job: JobFunction[T], value: Value = b"") -> Coroutine[Any, Any, T | None]:
+    def run[T](self, job: JobFunction[T], value: Value = b"") -> Coroutine[Any, Any, T | None]:
         """Run *job* whenever this client leads: campaign with *value*, and again after each loss of leadership.
 
         At a loss, the job is stopped: a blocking one by the threading.Event that is its argument, a coroutine function
@@ -108,7 +107,7 @@ class AsyncElection(AsyncTenure):
         """
         return self._run(job, value, self._resignations_count)  # counted now, because a new task begins later
 
-    async def _run(self, job: JobFunction[T], value: Value, resignations_count: int) -> T | None:
+    async def _run[T](self, job: JobFunction[T], value: Value, resignations_count: int) -> T | None:
         encoded = encode(value)
         retries = Retries(self._connections.calls, f"the election {self._name}")
 
@@ -198,7 +197,7 @@ class AsyncElection(AsyncTenure):
         if released not in jobs:
             await self._end(released, may_raise=may_raise)
 
-    async def _serve(self, place: Place, job: Job[T], is_wanted: Callable[[], bool]) -> tuple[T | None] | None:
+    async def _serve[T](self, place: Place, job: Job[T], is_wanted: Callable[[], bool]) -> tuple[T | None] | None:
         """Run *job* for one term, and end the tenure.  Return its result if it has ended by itself, as leader."""
         renewer = self._connections.renewer
         self._jobs[place] = job
@@ -217,13 +216,13 @@ class AsyncElection(AsyncTenure):
             finally:
                 renewer.remove_job(job)
 
-    async def _guard(self, place: Place, job: Job[T]) -> None:
+    async def _guard[T](self, place: Place, job: Job[T]) -> None:
         """Stop *job* when its key is deleted.  This may wait for a member, so the lease's clock stops it, too."""
         await wait_for_loss(self._connections, place.lease, self._queue.key(place.lease.id))
         place.lease._lose()  # noqa: SLF001 - not for programs
         job.stop()
 
-    async def _depose(self, job: Job[T]) -> None:
+    async def _depose[T](self, job: Job[T]) -> None:
         job.stop()
         await notify(self._on_lost)
 

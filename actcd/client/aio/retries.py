@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from actcd.client.drivers.aio import now
 from actcd.client.errors import Closed, EtcdError, is_outage, is_transient, pause_after
@@ -13,8 +13,6 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from actcd.client.aio.caller import Caller
-
-T = TypeVar("T")
 
 
 class Retries:
@@ -54,7 +52,7 @@ class Retries:
             self._failures_count = 0
             self._logged.clear()
 
-    async def persist(self, attempt: Callable[[], Awaitable[T]], deadline_s: Callable[[], float] | None = None) -> T:
+    async def persist[T](self, attempt: Callable[[], Awaitable[T]], deadline_s: Callable[[], float] | None = None) -> T:
         """Return the result of *attempt*, which is repeated after transient errors until *deadline_s*."""
         while True:
             try:

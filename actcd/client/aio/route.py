@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from actcd.client.aio.identity import admit, cluster_id_at
 from actcd.client.aio.line import Line
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from actcd.net.dialing import Address
     from actcd.net.lookups import Lookup
 
-T = TypeVar("T")
 
 CHECK_S: Final = 0.05
 """Seconds between checks whether the client is closed, while a lookup is awaited."""
@@ -90,7 +89,7 @@ class Route:
         return await Channel.connect(self.endpoint, context, settings.limits, left_s, settings.proxies, plug)
 
 
-async def result_of(lookup: Lookup[T], timeout_s: float, closing: Signal) -> T:
+async def result_of[T](lookup: Lookup[T], timeout_s: float, closing: Signal) -> T:
     """Return the result of *lookup* within *timeout_s*; raises its error, TimeoutError and Closed."""
     deadline_s = now() + lookup.wait_limit_s(timeout_s)
     while not lookup.is_over and (left_s := deadline_s - now()) > 0:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from actcd.client.arguments import id_of
 from actcd.client.drivers.aio import Lock
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
     from actcd.client.aio.connections import Connections
     from actcd.client.items import Text, Value
 
-T = TypeVar("T")
 
 ATTEMPTS_MAX: Final = 1000
 
@@ -78,7 +77,7 @@ class AsyncTransaction:
         return request
 
 
-async def run(connections: Connections, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
+async def run[T](connections: Connections, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
     """Run *function* until its transaction succeeds; return its result."""
     for _ in range(ATTEMPTS_MAX):
         attempt = AsyncTransaction(connections)

@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from actcd.client.drivers.blocking import now
 from actcd.client.errors import Closed, EtcdError, is_outage, is_transient, pause_after
@@ -14,8 +14,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.client.blocking.caller import Caller
-
-T = TypeVar("T")
 
 
 class Retries:
@@ -55,7 +53,7 @@ class Retries:
             self._failures_count = 0
             self._logged.clear()
 
-    def persist(self, attempt: Callable[[], T], deadline_s: Callable[[], float] | None = None) -> T:
+    def persist[T](self, attempt: Callable[[], T], deadline_s: Callable[[], float] | None = None) -> T:
         """Return the result of *attempt*, which is repeated after transient errors until *deadline_s*."""
         while True:
             try:

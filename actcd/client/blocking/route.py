@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from actcd.client.blocking.identity import admit, cluster_id_at
 from actcd.client.blocking.line import Line
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from actcd.net.dialing import Address
     from actcd.net.lookups import Lookup
 
-T = TypeVar("T")
 
 CHECK_S: Final = 0.05
 """Seconds between checks whether the client is closed, while a lookup is awaited."""
@@ -91,7 +90,7 @@ class Route:
         return Channel.connect(self.endpoint, context, settings.limits, left_s, settings.proxies, plug)
 
 
-def result_of(lookup: Lookup[T], timeout_s: float, closing: Signal) -> T:
+def result_of[T](lookup: Lookup[T], timeout_s: float, closing: Signal) -> T:
     """Return the result of *lookup* within *timeout_s*; raises its error, TimeoutError and Closed."""
     deadline_s = now() + lookup.wait_limit_s(timeout_s)
     while not lookup.is_over and (left_s := deadline_s - now()) > 0:

@@ -3,7 +3,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from actcd.client.arguments import id_of
 from actcd.client.drivers.blocking import Lock
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from actcd.client.blocking.connections import Connections
     from actcd.client.items import Text, Value
 
-T = TypeVar("T")
 
 ATTEMPTS_MAX: Final = 1000
 
@@ -79,7 +78,7 @@ class Transaction:
         return request
 
 
-def run(connections: Connections, function: Callable[[Transaction], T]) -> T:
+def run[T](connections: Connections, function: Callable[[Transaction], T]) -> T:
     """Run *function* until its transaction succeeds; return its result."""
     for _ in range(ATTEMPTS_MAX):
         attempt = Transaction(connections)

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import sys
 from collections import OrderedDict
 from contextlib import suppress
 from contextvars import Context
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Self, cast
 
 from actcd.client.drivers.aio_channel import Channel, check_loop_kind
 from actcd.client.drivers.aio_job import Job, JobFunction
@@ -49,8 +48,6 @@ __all__ = [
     "wait_in_place",
 ]
 
-T = TypeVar("T")
-F = TypeVar("F", bound="Callable[..., Awaitable[object]]")
 
 Cancelled = asyncio.CancelledError
 
@@ -69,7 +66,7 @@ def current() -> object:
     return _callers.get(task, task)
 
 
-def for_caller(method: F) -> F:
+def for_caller[F: Callable[..., Awaitable[object]]](method: F) -> F:
     """Make current() within *method* the task that calls it, even if wait_for() or shield() runs it in another."""
 
     @wraps(method)
@@ -90,13 +87,9 @@ def for_caller(method: F) -> F:
     return coroutine_function(cast("F", call))
 
 
-def coroutine_function(function: F) -> F:
+def coroutine_function[F: Callable[..., Awaitable[object]]](function: F) -> F:
     """Mark a plain *function* that returns a coroutine, because mocks and frameworks ask for that."""
-    if sys.version_info >= (3, 12):
-        inspect.markcoroutinefunction(function)
-    else:
-        function._is_coroutine = asyncio.coroutines._is_coroutine  # type: ignore[attr-defined]  # noqa: SLF001
-    return function
+    return inspect.markcoroutinefunction(function)
 
 
 def interrupts_client() -> bool:
@@ -104,7 +97,7 @@ def interrupts_client() -> bool:
     return False
 
 
-async def run_blocking(function: Callable[[], T]) -> T:
+async def run_blocking[T](function: Callable[[], T]) -> T:
     """Call *function*, which waits for the disk, on another thread."""
     return await asyncio.to_thread(function)
 

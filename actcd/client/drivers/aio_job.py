@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Generic, TypeAlias, TypeVar
 
-T = TypeVar("T")
-
-JobFunction: TypeAlias = Callable[[], Awaitable[T]]
+type JobFunction[T] = Callable[[], Awaitable[T]]
 
 
-class Job(Generic[T]):
+class Job[T]:
     """One run of *function*, in a task of its own."""
 
     def __init__(self, function: JobFunction[T]) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from actcd.client.errors import Closed, EtcdError, OutcomeUnknown
 from actcd.client.log import logger
@@ -11,7 +11,6 @@ from actcd.client.log import logger
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-T = TypeVar("T")
 
 _tasks: Final[set[asyncio.Task[None]]] = set()
 """The loop has only weak references to its tasks."""
@@ -24,14 +23,14 @@ class _FinishingTask(asyncio.Task[None]):
         return False
 
 
-class _Result(Generic[T]):
+class _Result[T]:
     """The result of work that has succeeded, which may itself be None."""
 
     def __init__(self, value: T) -> None:
         self.value = value
 
 
-class Shielded(Generic[T]):
+class Shielded[T]:
     """Work in a task of its own.  Its result goes either to a caller of result(), or to *undo*."""
 
     def __init__(
@@ -105,7 +104,7 @@ class Shield:
                 )
             self._loop, self._running = loop, {}
 
-    def start(
+    def start[T](
         self,
         work: Callable[[], Awaitable[T]],
         undo: Callable[[T], Awaitable[object]] | None = None,

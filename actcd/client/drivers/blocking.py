@@ -6,7 +6,7 @@ import sys
 import threading
 from contextvars import Context
 from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 from actcd.client.drivers.blocking_channel import WAIT_S_MAX, Channel
 from actcd.client.drivers.blocking_job import Job, JobFunction
@@ -47,7 +47,6 @@ __all__ = [
     "wait_in_place",
 ]
 
-T = TypeVar("T")
 
 Lock = threading.RLock
 """Only its owner can release it."""
@@ -60,12 +59,12 @@ def current() -> object:
     return threading.current_thread()
 
 
-def for_caller(method: T) -> T:
+def for_caller[T](method: T) -> T:
     """Return *method*, which always runs on the thread that calls it."""
     return method
 
 
-def coroutine_function(function: T) -> T:
+def coroutine_function[T](function: T) -> T:
     """Return *function*, which needs no mark here."""
     return function
 
@@ -83,7 +82,7 @@ def interrupts_client() -> bool:
     return changes_count > 1
 
 
-def run_blocking(function: Callable[[], T]) -> T:
+def run_blocking[T](function: Callable[[], T]) -> T:
     """Call *function*, which waits for the disk."""
     return function()
 

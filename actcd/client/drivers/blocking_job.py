@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from typing import Final, Generic, TypeAlias, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 SET_S_MAX: Final = 0.1
 """Seconds that a job's own thread waits until another one has set its Event."""
 
-JobFunction: TypeAlias = Callable[[threading.Event], T]
+type JobFunction[T] = Callable[[threading.Event], T]
 
 
-class Job(Generic[T]):
+class Job[T]:
     """One run of *function*, on the calling thread."""
 
     def __init__(self, function: JobFunction[T]) -> None:

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import threading
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from actcd.client.drivers.system import now
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-T = TypeVar("T")
 
-
-class Shielded(Generic[T]):
+class Shielded[T]:
     """Work that runs when its result() is called."""
 
     is_abandoned = False
@@ -32,7 +30,7 @@ class Shield:
     def check_loop(self) -> None:
         """Accept any thread."""
 
-    def start(
+    def start[T](
         self,
         work: Callable[[], T],
         undo: Callable[[T], object] | None = None,  # noqa: ARG002 - as in aio_shield.py
@@ -42,7 +40,7 @@ class Shield:
         """Return *work*, whose result() has to be called next."""
         return Shielded((lambda: self._finish(work)) if must_finish else work)
 
-    def _finish(self, work: Callable[[], T]) -> T:
+    def _finish[T](self, work: Callable[[], T]) -> T:
         running = threading.Lock()
         with running:
             try:

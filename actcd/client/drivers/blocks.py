@@ -13,14 +13,13 @@ from __future__ import annotations
 import threading
 import weakref
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from actcd.client.errors import EtcdError
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-F = TypeVar("F", bound="Callable[..., object]")
 
 _looked_up: Final = threading.local()
 """Its `block` is that of the thread's last lookup of __exit__."""
@@ -68,7 +67,7 @@ class _WatchedExit:
         return exit_method
 
 
-def watched_exit(method: F) -> F:
+def watched_exit[F: Callable[..., object]](method: F) -> F:
     """Decorate an __exit__() for entering().  An __aexit__() stays as it is."""
     return cast("F", _WatchedExit(method)) if method.__name__ == "__exit__" else method
 

@@ -8,7 +8,7 @@ only after protobuf has failed. No client of this member waits for the response 
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import DecodeError, Message
@@ -20,7 +20,6 @@ from actcd.proto.rpc_pb2 import TxnRequest
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-M = TypeVar("M", bound=Message)
 
 _VARINT, _FIXED64, _SIZED, _GROUP, _GROUP_END, _FIXED32 = range(6)
 _SIZED_TYPES: Final = frozenset({FieldDescriptor.TYPE_MESSAGE, FieldDescriptor.TYPE_BYTES, FieldDescriptor.TYPE_STRING})
@@ -36,7 +35,7 @@ def decode_request(data: bytes) -> InternalRaftRequest:
     return decode_any(InternalRaftRequest, data)
 
 
-def decode_any(kind: type[M], data: bytes) -> M:
+def decode_any[M: Message](kind: type[M], data: bytes) -> M:
     """Decode a message that actcd or etcd has written. Raises DecodeError."""
     try:
         return kind.FromString(data)
@@ -44,7 +43,7 @@ def decode_any(kind: type[M], data: bytes) -> M:
         return decode_like_go(kind, data)
 
 
-def decode_like_go(kind: type[M], data: bytes) -> M:
+def decode_like_go[M: Message](kind: type[M], data: bytes) -> M:
     """Decode *data* without recursion and without its unknown fields. Raises DecodeError.
 
     *kind* may contain messages, strings, bytes and single varints.

@@ -126,7 +126,7 @@ class MembershipApplier:
         try:
             conf_state = apply_change(self.conf_state, change)
             settled, gone = self.cluster.settle(members(self.conf_state), members(conf_state), conf_state.learners)
-        except (EtcdError, InvalidConfChangeError):
+        except EtcdError, InvalidConfChangeError:
             self._effects().conf_changes.append(None)
             return
         for member in settled:

@@ -95,6 +95,6 @@ def decode_v2_request(request: V2Request) -> Attributes | ClusterVersion | None:
     try:
         fields = json.loads(request.value)
         name, urls = str(fields.get("name", "")), tuple(map(str, fields.get("clientURLs") or ()))
-    except (ValueError, AttributeError, TypeError, RecursionError):
+    except ValueError, AttributeError, TypeError, RecursionError:
         return None
     return Attributes(MemberId(int(match[1], 16)), name, urls)

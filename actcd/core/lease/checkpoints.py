@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from enum import Enum, auto
 from math import inf
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from actcd.core.lease.lessor import Checkpoint, Lessor
     from actcd.core.types import LeaseId, RequestId
 
-Renewal = TypeVar("Renewal")
 
 CHECKPOINTS_PER_ENTRY_MAX: Final = 1000
 """Maximum number of checkpoints in one entry (etcd's limit). At most one such entry is proposed per tick."""
@@ -34,7 +33,7 @@ class EtcdPresence(Enum):
     LEADER = auto()
 
 
-class Checkpoints(Generic[Renewal]):
+class Checkpoints[Renewal]:
     """The checkpoints that this member has proposed, and the renewals that depend on them."""
 
     def __init__(self, lessor: Lessor) -> None:

@@ -48,7 +48,7 @@ class Downgrade(NamedTuple):
             fields = json.loads(text)
             target = fields["target-version"] if fields["enabled"] is True else ""
             return cls(str(Version.parse(target))) if target else cls()
-        except (ValueError, KeyError, TypeError, RecursionError, MalformedVersion):
+        except ValueError, KeyError, TypeError, RecursionError, MalformedVersion:
             return cls()
 
 

@@ -104,7 +104,7 @@ def _after(conf_state: ConfState, cluster: Cluster, change: ConfChange | ConfCha
             cluster.settle(members(conf_state), members(after), after.learners)
         else:
             cluster.apply(change)
-    except (EtcdError, MalformedMember, InvalidConfChangeError):
+    except EtcdError, MalformedMember, InvalidConfChangeError:
         return conf_state
     return after
 

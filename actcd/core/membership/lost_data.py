@@ -95,6 +95,6 @@ def publications_in(page: bytes) -> dict[MemberId, bool] | None:
     """Return for each member on a peer's page /members whether it has published itself; None for another page."""
     try:
         members = [member_from_fields(fields) for fields in json.loads(page) or ()]
-    except (ValueError, TypeError, AttributeError, MalformedMember, RecursionError):
+    except ValueError, TypeError, AttributeError, MalformedMember, RecursionError:
         return None
     return {member.id: bool(member.client_urls) for member in members}

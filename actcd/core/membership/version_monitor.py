@@ -40,7 +40,7 @@ def parse_version_response(page: bytes) -> Version | None:
     """Return the server version in the response of /version, or None if there is none."""
     try:
         return Version.parse(json.loads(page)["etcdserver"])
-    except (ValueError, KeyError, TypeError, RecursionError, MalformedVersion):
+    except ValueError, KeyError, TypeError, RecursionError, MalformedVersion:
         return None
 
 

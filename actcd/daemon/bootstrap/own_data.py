@@ -80,7 +80,7 @@ def _peer_urls(data_dir: Path) -> list[Url] | None:
         members = [*map(member_from_json, _member_rows(data_dir))]
         owners = [each for each in members if each.name == data_dir.name.removesuffix(".etcd")] or members
         return [parse_url(url) for each in owners for url in each.peer_urls]
-    except (OSError, ValueError, BoltError, MalformedMember):
+    except OSError, ValueError, BoltError, MalformedMember:
         return None
 
 

@@ -9,12 +9,11 @@ from __future__ import annotations
 import queue
 import threading
 import time
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-T = TypeVar("T")
 
 STOP_POLL_S = 0.1
 """Interval at which a stop is checked for."""
@@ -30,7 +29,7 @@ class CancellationToken(Protocol):
     def sleep(self, seconds: float) -> None:
         """Sleep.  Raises Cancelled."""
 
-    def wait_for(self, work: Callable[[], T]) -> T:
+    def wait_for[T](self, work: Callable[[], T]) -> T:
         """Return the result of *work*, or raise its exception.  Raises Cancelled."""
 
 
@@ -48,7 +47,7 @@ class StopToken:
             time.sleep(min(left_s, STOP_POLL_S))
         self._raise_if_stopped()
 
-    def wait_for(self, work: Callable[[], T]) -> T:
+    def wait_for[T](self, work: Callable[[], T]) -> T:
         """Return the result of *work*, or raise its exception.  Raises Cancelled."""
         # Not a SimpleQueue, whose get() can miss the end of its timeout (see daemon/process/ticker.py).
         outcome: queue.Queue[tuple[T | None, BaseException | None]] = queue.Queue()

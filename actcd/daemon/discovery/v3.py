@@ -6,7 +6,7 @@ certificates that etcd accepts.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.client.blocking.caller import Login
 from actcd.client.blocking.connections import Connections
@@ -29,8 +29,6 @@ if TYPE_CHECKING:
 
     from actcd.daemon.discovery.cancellation import CancellationToken
 
-T = TypeVar("T")
-M = TypeVar("M", bound="Message")
 
 PREFIX: Final = "/_etcd/registry"
 
@@ -152,7 +150,7 @@ class V3Registry:
             raise Unavailable(f"the response has more than {self._receive_bytes_max} bytes")
         return answer
 
-    def _checked(self, request: M) -> M:
+    def _checked[M: Message](self, request: M) -> M:
         if request.ByteSize() > self._send_bytes_max:
             raise Unavailable(f"the request has more than {self._send_bytes_max} bytes")
         return request
@@ -161,7 +159,7 @@ class V3Registry:
         name = key.removeprefix(self._members).decode(errors="replace").strip()
         return Registration(name, value.decode(errors="replace").strip(), order)
 
-    def _ask(self, question: Callable[[], T]) -> T:
+    def _ask[T](self, question: Callable[[], T]) -> T:
         """Wait for the response.  A signal interrupts the wait."""
         try:
             return self._cancellation.wait_for(question)

@@ -7,7 +7,7 @@ code makes it, also during the start and the installation of a snapshot.  The me
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Final
 
 from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.messages.apply import ApplyEntries
@@ -36,8 +36,6 @@ if TYPE_CHECKING:
     Names = tuple[str, ...]
     Changes = list[tuple[bytes, bytes | None]]
 
-P = ParamSpec("P")
-M = TypeVar("M")
 
 SNAP_FOLDER: Final = "snap"
 LOG_SUFFIXES: Final = frozenset((".wal", ".tmp"))
@@ -234,7 +232,7 @@ class FailpointActorSystem:
         self.crashed = host.crashed
         self.retire = host.retire
 
-    def spawn(
+    def spawn[**P, M](
         self,
         dispatcher: Dispatcher,
         make: Callable[Concatenate[Dispatcher, P], NodeActor[M]],

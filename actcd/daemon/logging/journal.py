@@ -91,6 +91,6 @@ def _level_and_caller(line: bytes) -> tuple[str, str]:
     try:
         fields = json.loads(line)
         return str(fields["level"]), str(fields["caller"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         columns = line.decode(errors="replace").split("\t", 3)
         return (columns[1], columns[2]) if len(columns) == 4 else ("", "")

@@ -89,7 +89,7 @@ class _Routed(logging.Handler):
 def _message_of(record: logging.LogRecord) -> str:
     try:
         return record.getMessage()
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return str(record.msg)  # the arguments do not match the format, which alone is still useful
 
 

@@ -12,7 +12,7 @@ import traceback
 from contextlib import suppress
 from functools import partial
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Protocol
 
 import pykka
 
@@ -38,8 +38,6 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.address import Address
     from actcd.core.clock import Clock
 
-P = ParamSpec("P")
-M = TypeVar("M")
 
 EXIT_CRASHED = 1
 PROBE_TIMEOUT_S = 60.0
@@ -56,7 +54,7 @@ class ActorSystem(Protocol):
     def loop(self, name: str) -> Dispatcher:
         """Return the loop called *name*."""
 
-    def spawn(
+    def spawn[**P, M](
         self,
         dispatcher: Dispatcher,
         make: Callable[Concatenate[Dispatcher, P], NodeActor[M]],
@@ -111,7 +109,7 @@ class ThreadActorSystem:
             )
         return self._loops[name]
 
-    def spawn(
+    def spawn[**P, M](
         self,
         dispatcher: Dispatcher,
         make: Callable[Concatenate[Dispatcher, P], NodeActor[M]],

@@ -35,7 +35,6 @@ class Ticker:
         self._clock = clock
         self.period_s = period_s
         self._listeners: list[_Listener] = []
-        # Not a SimpleQueue: in Python 3.11, its get() blocks forever if the timeout ends before the wait begins.
         self._asked: queue.Queue[tuple[float, AnyDelivery] | None] = queue.Queue()
         self._due: list[tuple[float, int, AnyDelivery]] = []
         self._order = 0

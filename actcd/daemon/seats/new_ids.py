@@ -71,7 +71,7 @@ def provisional_cluster(folder: SeatFolder) -> Provisional | None:
 
     try:
         log, replay = WriteAheadLog.open(folder.wal, PosixFileSystem(), (index, BOOTSTRAP_TERM), check=check)
-    except (_HasRun, SnapshotNotFound, WalCorrupt):  # the start reports damage
+    except _HasRun, SnapshotNotFound, WalCorrupt:  # the start reports damage
         return None
     log.close()
     return Provisional(replay.metadata.cluster_id, index) if exists(folder.member / "db") else None

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, final, override
 
 from actcd.actors.messages.common import Tick
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -5,7 +5,7 @@ The pages use the same JSON as the gateway.  Calls are made with the permissions
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from google.protobuf.json_format import MessageToDict, ParseDict, ParseError
 
@@ -15,9 +15,6 @@ from actcd.proto import rpc_pb2 as pb
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message
-
-
-R = TypeVar("R", bound="Message")
 
 
 def _methods(*names: str) -> dict[str, Method]:
@@ -43,7 +40,7 @@ def find_call(name: str, fields: dict[str, Any], *, changes: bool) -> tuple[Meth
     return method, request
 
 
-def filled(request: R, fields: dict[str, Any]) -> R:
+def filled[R: Message](request: R, fields: dict[str, Any]) -> R:
     """Return *request* with *fields* from the page.  Raises Denied."""
     try:
         ParseDict(_url_safe(fields, request.DESCRIPTOR), request)

@@ -13,7 +13,7 @@ from http import HTTPStatus
 from itertools import pairwise
 from ssl import SSLError
 from threading import Thread
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.core.types import MemberId
 from actcd.extension import Distribution, NodeApi
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
 
     from actcd.actors.messages.extension import PeerStatus
 
-T = TypeVar("T")
 
 TLS_PAUSE_S: Final = 60.0
 """Pause after a failed handshake, because each is a warning in the log of the other member."""
@@ -100,7 +99,7 @@ class Members:
     def _ask_syncs(self, member: str, urls: Sequence[str]) -> None:
         self._tell(MemberSyncs(member, self._read(urls, lambda page: read_syncs(page.decode()), "/metrics", None)))
 
-    def _read(self, urls: Sequence[str], parse: Callable[[bytes], T], path: str, body: bytes | None) -> T | None:
+    def _read[T](self, urls: Sequence[str], parse: Callable[[bytes], T], path: str, body: bytes | None) -> T | None:
         """Return the parsed response of the first URL that works, or None."""
         from actcd.extensions.console.fetch import fetch  # loads an HTTP client, which a single member does not need
 
@@ -125,7 +124,7 @@ def _status_of(member: str, body: bytes) -> dict[str, Any]:
     try:
         status: dict[str, Any] = json.loads(body)
         return status if status["header"]["member_id"] == member else {}
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return {}
 
 

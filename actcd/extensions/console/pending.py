@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from base64 import b64decode
 from types import coroutine
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
 
 from actcd.extension import (
     OK,
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     Answer = Mapping[str, object]
     Question = dict[str, Any]
 
-R = TypeVar("R", bound="Message")
 
 STATUSES: Final = {
     Code.INVALID_ARGUMENT: 400,
@@ -96,7 +95,7 @@ class PendingRequests:
         if request is not None:
             self.run(request, reply)
 
-    async def call(self, path: str, request: Message, response: type[R], caller: Caller | None = None) -> R:
+    async def call[R: Message](self, path: str, request: Message, response: type[R], caller: Caller | None = None) -> R:
         """Return the node's response.  Raises Denied if it is an error."""
         token = self.ask(lambda: self._node.call(path, request, response, caller=caller))
         result = cast("CallResult", await reply_to(token))

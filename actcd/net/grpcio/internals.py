@@ -10,17 +10,16 @@ The import raises ImportError or AttributeError if the installed grpcio lacks on
 from __future__ import annotations
 
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-P = TypeVar("P", bound=type)
 
 _cygrpc: Final[Any] = import_module("grpc._cython.cygrpc")
 
 
-def _required(protocol: P) -> P:
+def _required[P: type](protocol: P) -> P:
     """Check that grpcio has a class with the name and the members of *protocol*."""
     for name in vars(protocol):
         if not name.startswith("_"):

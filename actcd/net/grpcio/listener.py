@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import time
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, override
 
 from actcd.net.grpcio.engine import GrpcioServer
 from actcd.net.grpcio.relay import Relay
 from actcd.net.listener import NativeListener
-from actcd.override import override
 
 if TYPE_CHECKING:
     import socket

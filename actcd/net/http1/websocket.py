@@ -10,7 +10,7 @@ import asyncio
 import binascii
 from base64 import b64decode, b64encode
 from hashlib import sha1
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, override
 
 from actcd.net import supervision
 from actcd.net.buffered_protocol import SharedBufferProtocol
@@ -18,7 +18,6 @@ from actcd.net.fair_queue import PIECE_BYTES, READ_AHEAD_BYTES_MAX
 from actcd.net.http1.output import Output
 from actcd.net.lingering_close import peer_name
 from actcd.net.rpc import CRASHED
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -65,7 +64,7 @@ def accepted(key: str) -> str | None:
     try:
         if len(b64decode(key, validate=True)) != 16:
             return None
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return None
     return b64encode(sha1(key.encode() + _GUID, usedforsecurity=False).digest()).decode()
 

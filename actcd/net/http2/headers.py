@@ -12,7 +12,7 @@ Owns the dynamic table of one connection and the limits on blocks.  Does not int
 from __future__ import annotations
 
 from collections import deque
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from hpack.huffman import HuffmanEncoder
 from hpack.huffman_constants import REQUEST_CODES, REQUEST_CODES_LENGTH
@@ -45,8 +45,6 @@ _TIMEOUT_NAME: Final = b"grpc-timeout"
 _HUFFMAN: Final = HuffmanEncoder(REQUEST_CODES, REQUEST_CODES_LENGTH)
 _TIMEOUT_PLAIN: Final = bytes([len(_TIMEOUT_NAME)]) + _TIMEOUT_NAME
 _TIMEOUT_HUFFMAN: Final = bytes([0x80 | len(_HUFFMAN.encode(_TIMEOUT_NAME))]) + _HUFFMAN.encode(_TIMEOUT_NAME)
-
-T = TypeVar("T")
 
 
 class Decoded(NamedTuple):
@@ -164,7 +162,7 @@ class HeaderDecoder:
             self._table_bytes -= ENTRY_OVERHEAD_BYTES + len(name) + len(value)
 
 
-class HeaderBlockCache(Generic[T]):
+class HeaderBlockCache[T]:
     """Cache of one connection's decoded header blocks, keyed by their bytes."""
 
     def __init__(self) -> None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, override
 from urllib.parse import urlsplit
 
 from actcd.net.dialing import connect_async
@@ -17,7 +17,6 @@ from actcd.net.http_proxy import DIRECT, Proxies, connect_proxy, tunnel_async
 from actcd.net.rafthttp.causes import cause_after_handshake, cause_of
 from actcd.net.rafthttp.response import ResponseReader
 from actcd.net.tls.context import TlsConfigurationError
-from actcd.override import override
 
 if TYPE_CHECKING:
     import socket
@@ -34,8 +33,6 @@ IDLE_PER_URL_MAX = 2
 TIMEOUT_S_MIN = 5.0
 """Shortest read or write timeout.  Peers send heartbeats every third of it (BEAT_S in net.rafthttp.peer)."""
 
-P = TypeVar("P", bound=asyncio.BaseProtocol)
-
 
 class Answer(NamedTuple):
     """A complete response."""
@@ -50,7 +47,7 @@ class PeerUnreachable(Exception):
     """The peer did not respond; the message says why."""
 
 
-async def dial(
+async def dial[P: asyncio.BaseProtocol](
     url: str,
     make: Callable[[], P],
     tls: ClientTls | None,
@@ -249,7 +246,7 @@ class PeerClient:
         self._idle: dict[str, list[_Exchange]] = {}
         self._is_closed = False
 
-    async def dial(self, url: str, make: Callable[[], P]) -> P:
+    async def dial[P: asyncio.BaseProtocol](self, url: str, make: Callable[[], P]) -> P:
         """Connect a new protocol to the peer at *url*."""
         return await dial(url, make, self._tls, self._dial_timeout_s, self._local_address, self.proxies)
 

@@ -399,7 +399,7 @@ class Peer:
     def _compare_clocks(self, answer: Answer) -> None:
         try:
             theirs = datetime.fromisoformat(json.loads(answer.body)["Now"]).timestamp()
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return  # not a response to a probe
         # The peer may have read its clock at any moment of the round trip.
         error_s = (self.round_trip_s or 0.0) / 2

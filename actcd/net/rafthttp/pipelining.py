@@ -11,13 +11,12 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, override
 
 from actcd.net.http1.chunks import BodyFault
 from actcd.net.rafthttp.client import ANSWER_BYTES_MAX, Answer
 from actcd.net.rafthttp.headers import PIPELINING
 from actcd.net.rafthttp.response import ResponseReader
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable

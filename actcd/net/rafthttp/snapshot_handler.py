@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol, override
 
 from actcd.core.raft.messages import Message, MessageType
 from actcd.net.http1.chunks import BodyFault
 from actcd.net.http1.status_lines import PHRASES
 from actcd.net.rafthttp.body import BodyReader
 from actcd.net.rafthttp.stream_codec import MessageDecoder
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

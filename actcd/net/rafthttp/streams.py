@@ -10,13 +10,12 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, override
 
 from actcd.core.secret import shown_beginning
 from actcd.net.http1.chunks import BodyFault, chunk
 from actcd.net.rafthttp.causes import cause_of
 from actcd.net.rafthttp.response import ResponseReader
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

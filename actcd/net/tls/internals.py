@@ -106,7 +106,7 @@ def openssl() -> CDLL | None:
             (library.ERR_clear_error, None, ()),
         ):
             function.restype, function.argtypes = result, arguments
-    except (ImportError, OSError, AttributeError):
+    except ImportError, OSError, AttributeError:
         return None
     return library if _is_used_by_ssl(library) else None
 

@@ -95,7 +95,7 @@ class Pair(NamedTuple):
             public = x509.load_pem_x509_certificate(tidy(self.certificate)).public_key()
             part = "key"
             private = load_pem_private_key(tidy(keys[0]), None, unsafe_skip_rsa_key_validation=True)
-        except (ValueError, TypeError, UnsupportedAlgorithm):
+        except ValueError, TypeError, UnsupportedAlgorithm:
             return f"the {part} is damaged, or of an unknown kind"
         return "" if private.public_key() == public else "the key does not match the certificate"
 

@@ -31,7 +31,7 @@ class TlsSession(ssl.SSLObject):
         """Continue the handshake.  Raises ssl.SSLError."""
         try:
             super().do_handshake()
-        except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+        except ssl.SSLWantReadError, ssl.SSLWantWriteError:
             raise
         except ssl.SSLError as error:
             if self.rejection:

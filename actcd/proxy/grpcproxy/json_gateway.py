@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, override
 
 from actcd.actors.runtime.call_jobs import run_for_call
 from actcd.core.errors import TooManyRequests
 from actcd.net import supervision
-from actcd.override import override
 from actcd.services.errors import status_of
 from actcd.services.gateway.host import GatewayHost
 
@@ -25,7 +24,6 @@ if TYPE_CHECKING:
     from actcd.proxy.grpcproxy.http_handlers import Probes
     from actcd.services.server import ReadWaiter, ReplyTarget
 
-T = TypeVar("T")
 
 JOBS_MAX: Final = 1000
 """Jobs that may wait for the worker, as in a member."""
@@ -49,7 +47,7 @@ class ProxyHost(GatewayHost):
         return timer.when(), timer.cancel
 
     @override
-    def parse(self, caller: Context, waiter: ReadWaiter, job: Callable[[], T], then: Callable[[T], None]) -> None:
+    def parse[T](self, caller: Context, waiter: ReadWaiter, job: Callable[[], T], then: Callable[[T], None]) -> None:
         self._run(waiter, job, then)
 
     @override

@@ -5,12 +5,11 @@ The client's namespace (client/namespace.py) translates keys.  This one adds the
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, override
 
 from actcd.client.methods import PATHS
 from actcd.client.namespace import KeyNamespace, MethodRewriter
 from actcd.core.errors import EmptyKey
-from actcd.override import override
 from actcd.proto import election_pb2, lock_pb2
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from enum import IntEnum
-from typing import TYPE_CHECKING, Final, assert_never, final
+from typing import TYPE_CHECKING, Final, assert_never, final, override
 
 from google.protobuf.message import DecodeError
 
@@ -19,7 +19,6 @@ from actcd.client.lease_clock import RETRY_S_MAX
 from actcd.client.methods import PATHS
 from actcd.core.prefixes import prefix_end
 from actcd.net.rpc import Code, Status
-from actcd.override import override
 from actcd.proto.kv_pb2 import Event
 from actcd.proto.rpc_pb2 import (
     LeaseGrantRequest,
@@ -297,6 +296,6 @@ def decode_endpoint(value: bytes) -> tuple[str, str] | None:
         fields = json.loads(value)
         metadata = json.loads(fields["Metadata"])
         name, address = metadata["name"], fields["Addr"]
-    except (ValueError, TypeError, KeyError, RecursionError):
+    except ValueError, TypeError, KeyError, RecursionError:
         return None
     return (name, address) if isinstance(name, str) and isinstance(address, str) else None

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol, override
 
 from google.protobuf.message import DecodeError
 
 from actcd.core.errors import EtcdError
 from actcd.net import supervision
 from actcd.net.rpc import StreamHandler
-from actcd.override import override
 from actcd.proxy.grpcproxy.errors import malformed
 from actcd.proxy.grpcproxy.messages import (
     ClientBlocked,

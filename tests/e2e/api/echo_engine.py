@@ -10,7 +10,7 @@ import time
 from functools import partial
 from pathlib import Path
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import grpc
 import pytest
@@ -25,7 +25,6 @@ from actcd.net.rpc import Call, Code, HttpRequest, HttpResponder, Limits, Routes
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
-T = TypeVar("T")
 WAIT_S = 20.0
 MEBIBYTE = 1024 * 1024
 
@@ -184,7 +183,7 @@ class Engine:
 
         self.run(start())
 
-    def run(self, work: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, work: Coroutine[Any, Any, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self.loop).result(WAIT_S)
 
     def stop(self) -> None:

@@ -39,26 +39,6 @@ def job():
     del blocks
     wait_for(lambda: used_bytes() < before + (10 << 20), 20, "the return of the memory")
 """
-IMMORTAL_NAMES = """
-interned = set()
-
-def intern(text):
-    if sys._getframe(2).f_code.co_name != "with_name":  # which interns only on Python 3.11
-        interned.add(text)
-    return text
-
-def use(name):
-    objects.put(f"0001/{name}.seg", b"x")
-    objects.put_new(f"0001/{name}.json", b"x")
-    for path, _ in objects.list("0001"):
-        objects.get(path), objects.get_range(path, 0, objects.size(path)), objects.delete([path])
-
-def job():
-    use("first")
-    sys.intern = intern
-    use("second")
-    assert not [each for each in interned.copy() if "second" in each or ".part" in each], interned
-"""
 
 
 @pytest.fixture
@@ -72,7 +52,3 @@ def run_in_writer(tmp_path, pytestconfig):
 @pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="needs Linux with glibc")
 def test_memory_that_a_thread_has_freed_returns_to_the_system(run_in_writer):
     assert run_in_writer(PEAK) == 0
-
-
-def test_names_of_files_are_not_kept_by_a_python_that_never_frees_interned_strings(run_in_writer):
-    assert run_in_writer(IMMORTAL_NAMES) == 0

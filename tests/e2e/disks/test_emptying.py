@@ -43,7 +43,7 @@ class Volume:
             try:
                 with Client(self.server.endpoint, timeout=PATIENCE_S) as client:
                     return request(client)
-            except (Compacted, LeaseNotFound):  # the first attempt has taken effect
+            except Compacted, LeaseNotFound:  # the first attempt has taken effect
                 return None
             except EtcdError as error:
                 if time.monotonic() > end_s:

@@ -98,7 +98,7 @@ def page(server: Server, path: str) -> tuple[int, str]:
         connection.request("GET", path)
         response = connection.getresponse()
         return response.status, response.read().decode()
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return 0, ""
     finally:
         connection.close()

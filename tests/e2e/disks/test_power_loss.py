@@ -79,7 +79,7 @@ def test_a_power_loss_between_the_pieces_of_a_batch_or_during_a_rebuild_leaves_a
     disk, calls = recorded(loads.pieces, tmp_path)
     images = disk.images(calls, nothing, only_removals, only_names, only_contents)
     rebuilt = [check_store(image, index, tmp_path / "image", may_rebuild=True) for image, index in images]
-    assert (disk.promised, sum(map(gt, rebuilt[1:], rebuilt)) > 3) == (13, True)
+    assert (disk.promised, sum(map(gt, rebuilt[1:], rebuilt, strict=False)) > 3) == (13, True)
 
 
 def test_every_extreme_image_of_the_store_opens_without_a_gap(tmp_path):

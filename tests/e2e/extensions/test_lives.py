@@ -96,7 +96,7 @@ def test_entries_follow_the_file(tmp_path, program):
         """The log's line precedes the change by a few messages."""
         try:
             return bool(client.put("/c/web", value))
-        except (InvalidRequest, Unavailable):
+        except InvalidRequest, Unavailable:
             return False
 
     def greet():

@@ -130,7 +130,7 @@ def try_out(node, method, names, path, wrong):
     def call():
         try:
             getattr(puppet.node, method)(**dict(zip(names, replaced(values, path, wrong), strict=True)))
-        except (TypeError, ValueError, LookupError, AttributeError, OverflowError, RuntimeError, SystemExit):
+        except TypeError, ValueError, LookupError, AttributeError, OverflowError, RuntimeError, SystemExit:
             return False
         return True
 

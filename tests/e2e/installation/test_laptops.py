@@ -18,7 +18,7 @@ pytestmark = pytest.mark.e2e
 RULES = {"PYTHONPATH": str(Path(__file__).with_name("macos"))}
 PACKAGES = sysconfig.get_path("purelib")
 NEW = f"python3.{sys.version_info.minor}"
-OLD = "sys.version_info = (3, 9, 6)"
+OLD = "sys.version_info = (3, 13, 9)"
 WITHOUT_VENV = "sys.modules['ensurepip'] = None"
 
 SUITE = """
@@ -153,10 +153,10 @@ def test_the_quick_start_works_on_a_mac_once_a_new_python_is_installed(laptop, t
 @pytest.mark.parametrize(
     ("pythons", "arguments", "advice"),
     [
-        ({}, [], "actcd needs Python 3.11 to 3.15: brew install python@3.14,"),
-        ({"python3": OLD, "python3.10": OLD}, [], "actcd needs Python 3.11 to 3.15: brew install python@3.14,"),
-        ({"python3": OLD, NEW: None}, ["PYTHON=python3"], "actcd needs Python 3.11 to 3.15, which python3 is not"),
-        ({"python3": "sys.version_info = (3, 16, 0)"}, [], "actcd needs Python 3.11 to 3.15: "),
+        ({}, [], "actcd needs Python 3.14 or 3.15: brew install python@3.14,"),
+        ({"python3": OLD, "python3.13": OLD}, [], "actcd needs Python 3.14 or 3.15: brew install python@3.14,"),
+        ({"python3": OLD, NEW: None}, ["PYTHON=python3"], "actcd needs Python 3.14 or 3.15, which python3 is not"),
+        ({"python3": "sys.version_info = (3, 16, 0)"}, [], "actcd needs Python 3.14 or 3.15: "),
         ({"python3": WITHOUT_VENV}, [], f"cannot create virtual environments: apt install {NEW}-venv"),
     ],
     ids=["none", "old", "chosen", "too new", "without venv"],

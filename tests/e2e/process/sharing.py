@@ -73,7 +73,7 @@ def parts(thing, place):
         return [(part, thing.__qualname__) for part in kept]
     if isinstance(thing, partial):
         return [(part, place) for part in (thing.func, *thing.args, *thing.keywords.values())]
-    if type(thing) in {dict, types.MappingProxyType}:  # Python 3.13.0 lists no referents of an instance's dictionary
+    if type(thing) in {dict, types.MappingProxyType}:
         return [(part, place) for part in (*thing, *thing.values())]
     if is_ours(thing) and isinstance(thing, tuple):
         return [(part, f"{type(thing).__name__}.{name}") for name, part in thing._asdict().items()]

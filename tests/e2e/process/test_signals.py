@@ -27,7 +27,7 @@ def is_idle(pid):
     """Whether all threads are blocked, so that the main one waits neither for the GIL nor for another's work."""
     try:
         return all("State:\tS" in status.read_text() for status in Path(f"/proc/{pid}/task").glob("*/status"))
-    except (FileNotFoundError, ProcessLookupError):  # a thread has just ended
+    except FileNotFoundError, ProcessLookupError:  # a thread has just ended
         return False
 
 

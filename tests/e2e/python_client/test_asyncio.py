@@ -80,7 +80,7 @@ def test_a_second_running_loop_is_refused_and_the_first_one_continues(member):
 NESTED = """
 import asyncio, sys
 sys.path.append(sys.argv[2])
-import nest_asyncio
+import nest_asyncio2 as nest_asyncio
 from actcd import AsyncClient
 
 async def locked(client):
@@ -99,7 +99,6 @@ asyncio.run(main())
 
 
 @pytest.mark.client
-@pytest.mark.skipif(sys.version_info >= (3, 14), reason="nest_asyncio does not support it")
 @pytest.mark.parametrize("first", ["", "nest_asyncio.apply()\n"])
 def test_the_loop_can_be_reentered_under_nest_asyncio(member, first):
     program = NESTED.replace("asyncio.run(main())", f"{first}asyncio.run(main())")
@@ -136,7 +135,7 @@ def test_a_forked_child_does_not_disturb_its_parent(plain_options, secure_option
 
 
 def test_a_turn_belongs_to_the_task_that_calls_acquire(member):
-    """shield(), and wait_for() before Python 3.12, run the call in a task of their own."""
+    """shield() runs the call in a task of its own."""
 
     async def main():
         async with AsyncClient(member.endpoint) as client:

@@ -107,7 +107,7 @@ def test_a_lock_has_one_holder_while_members_are_killed(cluster, make_client):
                     after = client.get("holder")
                     assert before == after or lock.lost
                     client.txn(when=[lock.held], then=[Put("holder", number)])
-            except (LeaseLost, OutcomeUnknown, Unavailable):
+            except LeaseLost, OutcomeUnknown, Unavailable:
                 continue
 
     threads = [threading.Thread(target=work, args=(number,)) for number in range(2)]

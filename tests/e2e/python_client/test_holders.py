@@ -205,7 +205,6 @@ def test_holders_and_waiters_are_listed_with_their_values(kinds, holders_count, 
 
 
 def test_a_holder_may_close_its_client_through_another_task(member):
-    """Before Python 3.12, wait_for() does the same as shield()."""
 
     async def hold():
         client = AsyncClient(member.endpoint, timeout=WAIT_S)

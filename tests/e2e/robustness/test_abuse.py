@@ -322,7 +322,7 @@ def test_connections_that_send_garbage_are_closed(server: Server) -> None:
             )
             try:
                 connection.sendall(openings[number % len(openings)])
-            except (BrokenPipeError, ConnectionResetError):
+            except BrokenPipeError, ConnectionResetError:
                 continue  # the server rejected it while the client was still sending, which is fine
     wait_for(lambda: open_files(server) <= files_before + 2, 20.0, "the connections are gone")
     assert_serves(server)

@@ -3,7 +3,6 @@
 The member runs in this process. A trace function raises at the start of one function after the other.
 """
 
-import dis
 import gc
 import json
 import sys
@@ -86,8 +85,6 @@ class Saboteur:
             return
         if threading.get_ident() == self._collecting_thread:
             return
-        if frame.f_code.co_code[frame.f_lasti] == dis.opmap["RETURN_GENERATOR"]:
-            return  # Python 3.11 traces the freeing of a generator that a crash has kept from starting
         name = f"{frame.f_globals.get('__name__')}.{frame.f_code.co_qualname}"
         if not name.startswith(BROKEN) or "SnapshotHandle" in name or supervision.owner() in self.spared:
             return
@@ -124,7 +121,7 @@ def by_http(port, login, path, body=None):
         try:
             connection.request("GET" if body is None else "POST", path, body, login)
             return CRASHED.message.encode() in connection.getresponse().readline()
-        except (ConnectionError, HTTPException):  # the response had begun
+        except ConnectionError, HTTPException:  # the response had begun
             return True
 
 
@@ -213,7 +210,7 @@ def test_each_function_of_each_route_fails_only_its_call(mode, tmp_path, monkeyp
                 saboteur.is_armed = True
                 try:
                     has_crashed = call()
-                except (AssertionError, TimeoutError):
+                except AssertionError, TimeoutError:
                     pytest.fail(f"no answer after {saboteur.hit[-1]}")
                 crashed_count += has_crashed
                 was_spared, saboteur.is_armed = saboteur.is_armed, False

@@ -73,7 +73,7 @@ def is_served(port, context):
         try:
             connection.request("GET", "/")
             connection.getresponse().close()
-        except (ssl.SSLError, ConnectionResetError, BrokenPipeError):
+        except ssl.SSLError, ConnectionResetError, BrokenPipeError:
             return False
     return True
 

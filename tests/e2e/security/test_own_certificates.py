@@ -40,7 +40,7 @@ def test_the_recipe_of_the_manual_works(tmp_path):
     [arguments] = re.findall(r"`actcd (--endpoints https://127.0.0.1:2379 .*?)`", page)
     subprocess.run(["sh", "-ec", recipe], cwd=tmp_path, check=True)
     verify = ["openssl", "verify", "-x509_strict", "-CAfile", "ca.pem", "server.pem", "ann.pem"]
-    subprocess.run(verify, cwd=tmp_path, check=True)  # the rules of Python 3.13
+    subprocess.run(verify, cwd=tmp_path, check=True)  # Python's rules
     with serving(tmp_path, {}) as port:
         for program in (ACTCD, [etcd_tool("etcdctl")]):
             command = [*program, *shlex.split(arguments.replace("2379", str(port)))]

@@ -31,7 +31,7 @@ def folder_of(commit):
     if not folder.exists():
         try:
             archive = subprocess.check_output(["git", "archive", commit, "--", ".", ":!tests", ":!docs"], cwd=ROOT)
-        except (OSError, subprocess.CalledProcessError):
+        except OSError, subprocess.CalledProcessError:
             pytest.skip(f"git has no commit {commit} here")
         folder.parent.mkdir(parents=True, exist_ok=True)
         with TemporaryDirectory(dir=folder.parent) as unfinished:

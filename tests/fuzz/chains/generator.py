@@ -39,7 +39,7 @@ def plain(position):
 def straight(*changes):
     """Return a chain from the leaf to the trusted root, with one of the *changes* for each certificate."""
     drafts = [plain(position) | change for position, change in enumerate(changes)]
-    chain = list(map(signed, drafts, [*drafts[1:], drafts[-1]]))
+    chain = list(map(signed, drafts, [*drafts[1:], drafts[-1]], strict=False))
     key = key_of(drafts[0]).private_bytes(Encoding.DER, PrivateFormat.PKCS8, NoEncryption())
     return Case(chain[:-1] or chain, chain[-1:], key)
 

@@ -49,7 +49,7 @@ def holder(path):
 
 
 def handshake(host, client):
-    """Connect to a's certificate with the rules of Python 3.13 on both sides."""
+    """Connect to a's certificate with Python's rules on both sides."""
     ends, to_server, to_client = [], ssl.MemoryBIO(), ssl.MemoryBIO()
     for purpose, own, wiring in (
         (ssl.Purpose.SERVER_AUTH, client, (to_client, to_server, False, host)),

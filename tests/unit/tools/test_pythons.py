@@ -22,17 +22,17 @@ def fake_python(folder: Path, name: str, says: str) -> Path:
 
 def test_one_of_each_version_is_taken(tmp_path: Path) -> None:
     """The oldest comes first. Unsupported versions and programs that do not run are skipped."""
-    versions = {"shim": "", "newest": "3.14", "old": "3.9", "first": "3.12", "second": "3.12"}
+    versions = {"shim": "", "newest": "3.15", "old": "3.13", "first": "3.14", "second": "3.14"}
     pythons = [fake_python(tmp_path, name, says) for name, says in versions.items()]
     found = one_of_each(pythons)
-    assert list(found.items()) == [("3.12", tmp_path / "first"), ("3.14", tmp_path / "newest")]
+    assert list(found.items()) == [("3.14", tmp_path / "first"), ("3.15", tmp_path / "newest")]
 
 
 def test_a_version_that_is_not_installed_fails_before_any_test(tmp_path, monkeypatch):
-    fake_python(tmp_path, "python3.12", "3.12")
+    fake_python(tmp_path, "python3.14", "3.14")
     monkeypatch.setenv("PATH", str(tmp_path))
     monkeypatch.setenv("PYENV_ROOT", str(tmp_path))
-    installed, program = one_of_each(candidates()), tmp_path / "python3.12"
-    assert interpreter("3.12", installed) == interpreter(str(program), installed) == program
-    with pytest.raises(SystemExit, match=r"3\.14 is not installed"):
-        main(["3.12", "3.14"])
+    installed, program = one_of_each(candidates()), tmp_path / "python3.14"
+    assert interpreter("3.14", installed) == interpreter(str(program), installed) == program
+    with pytest.raises(SystemExit, match=r"3\.15 is not installed"):
+        main(["3.14", "3.15"])

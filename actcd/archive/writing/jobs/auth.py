@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, final, override
 
 from actcd.archive.errors import ArchiveError
 from actcd.archive.format.catalog import AUTH
@@ -12,7 +12,6 @@ from actcd.archive.writing.jobs.messages import AuthArchived, AuthSeen
 from actcd.archive.writing.recognition import Landmarks, check_position
 from actcd.archive.writing.source import auth_version
 from actcd.client.errors import InvalidRequest, PermissionDenied, Unauthenticated
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, final, override
 
 from actcd.archive.format.catalog import BASE
 from actcd.archive.writing.jobs.job import Job, upload_pause_s
 from actcd.archive.writing.jobs.messages import BaseArchived, MakeBase
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable

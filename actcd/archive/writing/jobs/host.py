@@ -6,12 +6,11 @@ import heapq
 import threading
 import time
 from itertools import count
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, override
 
 from actcd.actors.runtime.actor import Dispatcher, deliver, set_up
 from actcd.actors.runtime.actor_stats import ActorStats
 from actcd.actors.runtime.thread_dispatcher import ThreadMailbox
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable

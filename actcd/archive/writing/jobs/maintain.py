@@ -5,7 +5,7 @@ from __future__ import annotations
 import io
 from collections import Counter
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, final, override
 
 from actcd.archive.errors import ColdObject, Denied, ObjectsError, Unreadable
 from actcd.archive.format.base import auth_version_in
@@ -22,7 +22,6 @@ from actcd.archive.writing.jobs.job import Job
 from actcd.archive.writing.jobs.messages import Check, CheckDue, Checked, Doubted
 from actcd.archive.writing.recognition import check_duplicates, check_users, confirm_end
 from actcd.archive.writing.source import peer_urls
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from contextlib import closing
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, final, override
 
 from actcd.archive.writing.jobs.job import Job
 from actcd.archive.writing.jobs.messages import Compacted, Probed
 from actcd.archive.writing.recognition import Landmarks, check_position
 from actcd.archive.writing.source import revision_unless_compacted, watch
-from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchResponse
 
 if TYPE_CHECKING:

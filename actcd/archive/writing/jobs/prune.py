@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final, final
+from typing import Final, final, override
 
 from actcd.archive.errors import Denied
 from actcd.archive.format.catalog import Catalog
@@ -10,7 +10,6 @@ from actcd.archive.timelines.lineage import lines_of
 from actcd.archive.timelines.pruning import plan_pruning, prune
 from actcd.archive.writing.jobs import maintain
 from actcd.archive.writing.jobs.job import Job
-from actcd.override import override
 
 _ROUNDS: Final = 60
 """The interval of pruning, in rounds of upkeep."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, final, override
 
 from actcd.archive.errors import ArchiveError
 from actcd.archive.writing import recorder
@@ -12,7 +12,6 @@ from actcd.archive.writing.jobs.messages import Connected, Disconnect, Paused, R
 from actcd.archive.writing.recognition import check_digests, check_position
 from actcd.archive.writing.source import watch
 from actcd.client.errors import Unavailable
-from actcd.override import override
 from actcd.proto.rpc_pb2 import WatchResponse
 
 if TYPE_CHECKING:

@@ -5,14 +5,13 @@ from __future__ import annotations
 from collections import deque
 from contextlib import suppress
 from itertools import islice
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, final, override
 
 from actcd.archive.format.catalog import CHANGES, Entry
 from actcd.archive.writing.jobs.job import Job, upload_pause_s
 from actcd.archive.writing.jobs.messages import Packed, Ready, Upload, Uploaded
 from actcd.archive.writing.source import granted
 from actcd.client.errors import EtcdError
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

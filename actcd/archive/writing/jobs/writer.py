@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, final, override
 
 from actcd.actors.runtime.actor import NodeActor
 from actcd.archive.errors import BrokenTimeline, OtherHistory
@@ -18,7 +18,6 @@ from actcd.archive.writing.jobs.session import Session
 from actcd.archive.writing.options import Status
 from actcd.archive.writing.source import Borrowed
 from actcd.client.errors import Unavailable
-from actcd.override import override
 
 if TYPE_CHECKING:
     from collections.abc import Callable

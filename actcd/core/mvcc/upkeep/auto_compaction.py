@@ -7,9 +7,7 @@ in. Behaviour: etcd's auto-compaction-mode and -retention.
 from __future__ import annotations
 
 from collections import deque
-from typing import Protocol
-
-from actcd.override import override
+from typing import Protocol, override
 
 COMPACT_EVERY_S_MAX = 3600.0
 """With a longer period, compactions still run once per hour."""

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, assert_never, final
+from typing import TYPE_CHECKING, Final, assert_never, final, override
 
 from google.protobuf.message import DecodeError
 
 from actcd.actors.messages.common import Tick
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.net.rpc import OK, Code, Status
-from actcd.override import override
 from actcd.proto.rpc_pb2 import LeaseKeepAliveRequest, LeaseKeepAliveResponse
 from actcd.proxy.grpcproxy.errors import NO_LEADER, is_members_fault, malformed
 from actcd.proxy.grpcproxy.lease.keepalives import KeepAlives

@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable
 
-E = TypeVar("E")
 
 LAG_S_MAX: Final = 1.0
 """Calls leave an endpoint once another one was healthy this much later.  So they stay if all fail together."""
 
 
-class RoundRobinPicker(Generic[E]):
+class RoundRobinPicker[E]:
     """The endpoints of a cluster, and which of them are connected and healthy."""
 
     def __init__(self, endpoints: Iterable[E]) -> None:

@@ -7,7 +7,7 @@ attempt has its own stream number, so late events of an earlier one are ignored.
 from __future__ import annotations
 
 from itertools import count
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from actcd.proxy.grpcproxy.messages import CloseStream, OpenStream, SendMessage
 
@@ -16,8 +16,6 @@ if TYPE_CHECKING:
 
     from actcd.actors.runtime.address import Address
     from actcd.proxy.grpcproxy.messages import Group, StreamEvent, UpstreamMessage
-
-U = TypeVar("U", bound="GroupStream")
 
 
 class GroupStream:
@@ -32,7 +30,7 @@ class GroupStream:
         self.connected = False
 
 
-class Groups(Generic[U]):
+class Groups[U: GroupStream]:
     """The groups of one actor.  *tell* is that actor, which receives the events of the streams."""
 
     def __init__(

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import math
-from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.drivers.aio import now
@@ -71,10 +70,9 @@ class WaitingCalls:
         self._close_if_done()
 
     async def _probe(self) -> None:
-        with suppress(asyncio.CancelledError):  # on Python 3.12, a cancelled task would stay in a reference cycle
-            while self._link is not None:
-                await asyncio.sleep(PROBE_EVERY_S)
-                await self._link.ask(PROBE.path, b"", (), now() + PROBE_EVERY_S)
+        while self._link is not None:
+            await asyncio.sleep(PROBE_EVERY_S)
+            await self._link.ask(PROBE.path, b"", (), now() + PROBE_EVERY_S)
 
     def _close_if_done(self) -> None:
         if self._is_retired and self._link is not None and not self._calls_count:

@@ -185,7 +185,7 @@ def test_times_continue_after_those_of_the_archive():
 
 @pytest.mark.parametrize("revisions", [(1, 2, 3), (1, 1, 2), (1, 2, 2)])
 def test_puts_that_are_read_together_equal_those_read_one_by_one(revisions):
-    events = list(map(put, revisions, (b"a", b"\xff" * 200, b"c"), (b"", b"v", b"w"), (9, 0, -7)))
+    events = list(map(put, revisions, (b"a", b"\xff" * 200, b"c"), (b"", b"v", b"w"), (9, 0, -7), strict=False))
     single, together = recorder(), recorder()
     single.take(read_events(events, 5), at(10))
     together.take(read_puts(WatchResponse(header={"revision": 5}, events=events).SerializeToString()), at(10))
