@@ -7,15 +7,10 @@ it uses a connection, a thread or a lock that may be the parent's.
 from __future__ import annotations
 
 import os
-import sys
 import threading
-import time
 import weakref
 from os import getpid
 from typing import Final, Protocol
-
-SETTLE_S: Final = 0.2
-"""Seconds that a new thread gets to connect, before uWSGI may fork."""
 
 
 class Forkable(Protocol):
@@ -43,16 +38,6 @@ def notice_fork() -> None:
     """Reset all registered objects if they belong to another process.  Other threads wait until that is done."""
     if getpid() != _process_id:
         _reset_all()
-
-
-def let_thread_settle() -> None:
-    """While uWSGI imports the application, give a new thread the time to reach its first long wait.
-
-    uWSGI forks right after the import, without taking the GIL.  If a thread has it then, the worker hangs for ever.
-    """
-    worker_id = getattr(sys.modules.get("uwsgi"), "worker_id", None)
-    if worker_id is not None and worker_id() == 0 and threading.current_thread() is threading.main_thread():
-        time.sleep(SETTLE_S)
 
 
 def _reset_all() -> None:

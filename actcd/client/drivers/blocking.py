@@ -12,7 +12,7 @@ from actcd.client.drivers.blocking_channel import WAIT_S_MAX, Channel
 from actcd.client.drivers.blocking_job import Job, JobFunction
 from actcd.client.drivers.blocking_shield import Shield, Shielded
 from actcd.client.drivers.system import now
-from actcd.client.forks import let_thread_settle
+from actcd.client.drivers.uwsgi_master import prepare_for_fork
 from actcd.net import dialing
 
 if TYPE_CHECKING:
@@ -168,7 +168,7 @@ class Background:
     def __init__(self, function: Callable[[], None], name: str) -> None:
         self._thread = threading.Thread(target=Context().run, args=(function,), name=name, daemon=True)
         self._thread.start()
-        let_thread_settle()
+        prepare_for_fork()
 
     @property
     def is_running(self) -> bool:

@@ -7,17 +7,20 @@ from tests.e2e.python_client.programs import output_of
 pytestmark = pytest.mark.e2e
 
 PROLOGUE = """
-import asyncio, ctypes, json, os, signal, sys, threading, time, traceback
+import asyncio, ctypes, json, os, signal, sys, threading, time, traceback, types
 from actcd import AsyncClient, Client
 
 options = {**json.loads(sys.argv[1]), "timeout": 60}
 # A thread that waits for the GIL at the fork would later demand it in the child, where nothing takes it.
 sys.setswitchinterval(1000)
+uwsgi = sys.modules["uwsgi"] = types.SimpleNamespace(worker_id=lambda: 0)
 
 def in_child(function):
+    time.sleep(0.2)  # the other threads reach their waits, as in the master of uWSGI
     child = ctypes.PyDLL(None).fork()
     if not child:
         signal.alarm(100)
+        uwsgi.worker_id = lambda: 1
         try:
             function()
         except BaseException:
@@ -115,6 +118,23 @@ with Client(**options) as client, warnings.catch_warnings(record=True) as seen:
     client.put("idle", 1)
     in_child(lambda: print(client.get("idle").text, [str(each.message) for each in seen], flush=True))
 """
+
+WAITERS = """
+lock = threading.Lock()
+lock.acquire()
+threading.Thread(target=lock.acquire, daemon=True).start()
+
+def take_again():
+    lock.release()  # Python hands the lock to a waiter that it still knows
+    print(lock.acquire(blocking=False), flush=True)
+
+with Client(**options) as client, client.lease(600):
+    in_child(take_again)
+"""
+
+
+def test_a_child_forgets_the_threads_that_wait_for_locks_in_its_parent(secure_options):
+    assert output_of(PROLOGUE + WAITERS, secure_options) == "True\n"
 
 
 def test_a_child_closes_the_connections_that_only_their_client_knows(secure_options):

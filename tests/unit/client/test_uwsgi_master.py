@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from actcd.client import forks
+from actcd.client.drivers import uwsgi_master
 from actcd.client.drivers.blocking import Background
 
 
@@ -23,7 +23,7 @@ from actcd.client.drivers.blocking import Background
 def test_a_new_thread_settles_before_uwsgi_forks(monkeypatch, uwsgi, on_main_thread, waits):
     pauses_s = []
     monkeypatch.setitem(sys.modules, "uwsgi", uwsgi)
-    monkeypatch.setattr(forks, "time", SimpleNamespace(sleep=pauses_s.append))
+    monkeypatch.setattr(uwsgi_master, "time", SimpleNamespace(sleep=pauses_s.append))
 
     def start():
         Background(lambda: None, "test").join()
@@ -33,4 +33,4 @@ def test_a_new_thread_settles_before_uwsgi_forks(monkeypatch, uwsgi, on_main_thr
     else:
         with ThreadPoolExecutor(1) as pool:
             pool.submit(start).result()
-    assert pauses_s == [forks.SETTLE_S] * waits
+    assert pauses_s == [uwsgi_master.SETTLE_S] * waits
