@@ -7,6 +7,7 @@ import sys
 from contextlib import ExitStack, closing, contextmanager
 from http.client import HTTPSConnection
 
+from actcd.net.tls.context import trusting_context
 from tests.deploy.machines import PATIENCE_S, run
 from tests.e2e.harness import wait_for
 from tests.support.pki import Authority
@@ -28,7 +29,7 @@ class ControlPlane:
         }
         self.config.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", **config}))
         self.config.chmod(0o600)
-        self._context = ssl.create_default_context(cafile=self.authority.pem)
+        self._context = trusting_context(self.authority.pem)
         self._context.verify_flags &= ~ssl.VERIFY_X509_STRICT
 
     def request(self, namespace, method, path, body=None):

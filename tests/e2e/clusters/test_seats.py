@@ -3,7 +3,6 @@
 import json
 import shutil
 import signal
-import ssl
 import time
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection, HTTPSConnection
@@ -17,6 +16,7 @@ from actcd.archive.format.catalog import Catalog
 from actcd.core.seats.report import State
 from actcd.daemon.seats.folder import SeatFolder
 from actcd.daemon.seats.process import HOLD_POLL_S
+from actcd.net.tls.context import trusting_context
 from actcd.proto import rpc_pb2 as rpc
 from tests.age.probed import add_probe
 from tests.e2e import small_disks
@@ -349,7 +349,7 @@ def test_all_addresses_change_at_once_under_tls(seats, tmp_path):
     seats.scheme = "https"
     before = seats.found("abc")
     values = fill(seats)
-    context = ssl.create_default_context(cafile=authority.pem)
+    context = trusting_context(authority.pem)
     port = seats["a"].peer_port
     assert get(HTTPSConnection("127.0.0.1", port, context=context), "/actcd/seat")[0] == 0
     context.load_cert_chain(issued.pem, issued.key)
