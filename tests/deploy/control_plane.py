@@ -1,7 +1,6 @@
 """Kubernetes' API server and controllers, with actcd as their store."""
 
 import json
-import ssl
 import subprocess
 import sys
 from contextlib import ExitStack, closing, contextmanager
@@ -30,7 +29,6 @@ class ControlPlane:
         self.config.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", **config}))
         self.config.chmod(0o600)
         self._context = trusting_context(self.authority.pem)
-        self._context.verify_flags &= ~ssl.VERIFY_X509_STRICT
 
     def request(self, namespace, method, path, body=None):
         """Return the answer for an object of the core API; None if it is missing, or was replaced."""
