@@ -1,7 +1,8 @@
 """Executes the Containerfile's steps in a Debian root: `python -m tests.image.build`, as root.
 
-Debian with its own Python stands in for the base image. Each step writes a layer of an overlay file system, which is
-kept in build/image until the step or its input changes. Mounts need a namespace, which `make test-image` provides.
+Debian with conda-forge's Python in /usr/local stands in for the base image. Each step writes a layer of an overlay
+file system, which is kept in build/image until the step or its input changes. Mounts need a namespace, which
+`make test-image` provides.
 """
 
 import hashlib
@@ -19,8 +20,8 @@ from tempfile import TemporaryDirectory
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "build" / "image"
 MANIFEST = FOLDER / "image.json"
-SUITES = {"docker.io/library/python:3.14-slim": "forky"}
-PACKAGES = "ca-certificates,netbase,python3,python3-venv,python-is-python3,libpython3-dev"
+BASES = {"docker.io/library/python:3.14-slim": ("trixie", "3.14")}
+PACKAGES = "ca-certificates,netbase"
 PATH = "/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
 CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 PASSED_ON = ("ACTCD_PURE", "PIP_INDEX_URL", "http_proxy", "https_proxy", "no_proxy")
@@ -58,9 +59,14 @@ def cached(folder, fill):
     return str(folder)
 
 
-def debian(suite):
-    options = ("--variant=minbase", f"--include={PACKAGES}", suite)
-    return cached(FOLDER / suite, lambda part: call("debootstrap", *options, part))
+def debian(suite, python):
+    def fill(part):
+        call("debootstrap", "--variant=minbase", f"--include={PACKAGES}", suite, part)
+        shutil.rmtree(part / "usr/local")
+        place = ("--prefix", part / "usr/local", "--relocate-prefix", "/usr/local", "--always-copy")
+        call("micromamba", "create", "--yes", "--quiet", *place, "--channel", "conda-forge", f"python={python}")
+
+    return cached(FOLDER / f"{suite}-{python}", fill)
 
 
 def context():
@@ -122,7 +128,7 @@ def build():
             case "ARG", pair:
                 arguments.update([pair.split("=")])
             case "FROM", base, *name:
-                stages[name[-1] if name else ""] = stage = {"layers": [debian(SUITES[base])], "ENV": {"PATH": PATH}}
+                stages[name[-1] if name else ""] = stage = {"layers": [debian(*BASES[base])], "ENV": {"PATH": PATH}}
             case "RUN", *_ if "USER" not in stage:
                 run_step(stage, rest)
             case "COPY", ".", target:
