@@ -2,7 +2,7 @@
 
     python -m tools.pythons [PYTHON...] [-- OPTION...]    on these versions or interpreters, with options for pytest
 
-The oldest Python gets the oldest dependencies that pyproject.toml allows; the other gets the newest, whatever
+The oldest Python gets the oldest wheels that pyproject.toml allows; the other gets the newest, whatever
 constraints.txt says.  The environments are kept in build/pythons/ for the next run.
 """
 
@@ -67,7 +67,7 @@ def install(version: str, python: Path, *, oldest: bool) -> str:
     if oldest:
         lowest = str(FOLDER / "oldest.txt")
         asked = ["--resolution", "lowest-direct", "--python", made, "pyproject.toml", "--output-file", lowest]
-        subprocess.run([UV, "pip", "compile", "--quiet", *asked], cwd=ROOT, check=True)
+        subprocess.run([UV, "pip", "compile", "--quiet", "--only-binary=:all:", *asked], cwd=ROOT, check=True)
         options = ["--constraint", lowest]
     command = [
         UV,
