@@ -207,8 +207,9 @@ def test_a_damaged_member_is_rebuilt_once_a_day(seats, damage):
         damage(seat.data_dir)
         seat.launch()
         seat.wait_for_log("rebuilt less than a day ago")
-        assert "--yes" in seat.command("rejoin").stderr
-        assert seat.command("rejoin", "--yes").returncode == 0
+        # The command refuses while another member is behind.
+        wait_for(lambda: "--yes" in seat.command("rejoin").stderr, PATIENCE_S, "it asks for consent")
+        wait_for(lambda: seat.command("rejoin", "--yes").returncode == 0, PATIENCE_S, "it rejoins")
         seats.complete()
         assert len(list(seat.data_dir.glob("aside/*"))) == 2
 
