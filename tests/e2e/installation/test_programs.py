@@ -89,7 +89,8 @@ def ask(url: str, method: str = "GET", body: object = None, headers: Mapping[str
         with urllib.request.urlopen(request, timeout=ANSWER_TIMEOUT_S, context=context) as answer:
             status, text = answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
-        status, text = error.code, error.read().decode()
+        with error:
+            status, text = error.code, error.read().decode()
     except OSError:
         return 0, None
     try:
