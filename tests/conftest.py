@@ -42,9 +42,8 @@ for ignored in (signal.SIGHUP, signal.SIGQUIT):
         signal.signal(ignored, lambda *_: None)
 
 
-# An example that takes 200 ms on a busy machine is not a bug.
-settings.register_profile("unhurried", deadline=None)
-settings.load_profile("unhurried")
+# Hypothesis' profile for CI has fixed seeds and no deadlines. With it, every machine runs the same examples.
+settings.load_profile("ci")
 
 
 @pytest.fixture
