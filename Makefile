@@ -103,8 +103,9 @@ test-reference: compiled reference ## comparisons and mixed clusters with etcd 3
 test-upgrade: compiled ## data, archives and programs of the previous release; rolling upgrades and rollbacks
 	$(PYTEST) $(PARALLEL) 2 -o faulthandler_timeout=0 --suite=upgrade
 
-test-client: compiled reference ## the Python client with etcd, behind nginx and HAProxy, under gevent, and as a package
-	$(INSTALL) --target build/green eventlet gevent gunicorn nest-asyncio2 truststore
+test-client: compiled reference ## the Python client with etcd, behind nginx and HAProxy, under gevent and uWSGI, and as a package
+	$(INSTALL) --target build/green eventlet gevent gunicorn nest-asyncio2 truststore uwsgi
+	$(INSTALL) --target build/pyuwsgi pyuwsgi
 	$(PYTEST) $(PARALLEL) 3 --suite=client
 
 # SCREENSHOTS=docs also renews the pictures in the documents.

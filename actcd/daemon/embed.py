@@ -21,6 +21,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Self
 
 from actcd.actors.extensions.directory import Directory
+from actcd.client.drivers.uwsgi_master import prepare_for_fork
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.file import NOT_FOR_FILES, UNKNOWN_KEY
 from actcd.config.load import load_file
@@ -291,6 +292,7 @@ class Node(ManagedServer):
             _launched.append(self)
             _at_exit.cover_this_process()
             self._thread.start()
+            prepare_for_fork()
             wait_interruptibly(launched.exception, TimeoutError)  # not result(), which raises the start's own timeouts
             self._running = launched.result()
         except BaseException as error:

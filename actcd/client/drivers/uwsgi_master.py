@@ -1,6 +1,8 @@
-"""Protects the workers of uWSGI from the threads that a client starts in their master.
+"""Protects the children of uWSGI from the threads that a client or a node starts in their master.
 
-uWSGI forks right after the import of the application, without taking the GIL and without Python's hooks.
+By default, uWSGI forks without taking the GIL and without Python's hooks.  If a thread has the GIL just then, the child
+hangs for ever.  So this module turns on uWSGI's option for these hooks.  Mules, spoolers and mounts, which that option
+does not cover, get a weaker protection.
 """
 
 from __future__ import annotations
@@ -13,14 +15,27 @@ from typing import Final
 
 SETTLE_S: Final = 0.2
 """Seconds that a new thread gets to connect and reach its first long wait."""
+CRASH_WITH_HOOKS: Final = frozenset(("mule", "mules", "mount"))
+"""Options of uWSGI 2.0 whose code runs without the GIL once the hooks are on."""
 
 
 def prepare_for_fork() -> None:
     """Call this after starting a thread.  It acts only while uWSGI imports the application."""
-    worker_id = getattr(sys.modules.get("uwsgi"), "worker_id", None)
-    if worker_id is not None and worker_id() == 0 and threading.current_thread() is threading.main_thread():
+    uwsgi = sys.modules.get("uwsgi")
+    if uwsgi is None or not hasattr(uwsgi, "worker_id"):  # a program may have its own module of that name
+        return
+    if uwsgi.worker_id() == 0 and threading.current_thread() is threading.main_thread():
+        if CRASH_WITH_HOOKS.isdisjoint(uwsgi.opt):
+            _turn_on_hooks()
         _forget_waiters_at_forks()
-        time.sleep(SETTLE_S)  # if a thread has the GIL at the fork, the worker hangs for ever
+        time.sleep(SETTLE_S)
+
+
+def _turn_on_hooks() -> None:
+    import ctypes
+
+    path = getattr(sys.modules.get("pyuwsgi"), "__file__", None)  # that package has uWSGI as a module, not a program
+    ctypes.CDLL(path).uwsgi_manage_opt(b"py-call-uwsgi-fork-hooks", b"1")
 
 
 @cache

@@ -1,4 +1,4 @@
-"""A child that was forked without Python's hooks, as by uWSGI.  Each case is its first use of the client."""
+"""A child that was forked without Python's hooks, as a mule of uWSGI.  Each case is its first use of the client."""
 
 import pytest
 
@@ -13,7 +13,7 @@ from actcd import AsyncClient, Client
 options = {**json.loads(sys.argv[1]), "timeout": 60}
 # A thread that waits for the GIL at the fork would later demand it in the child, where nothing takes it.
 sys.setswitchinterval(1000)
-uwsgi = sys.modules["uwsgi"] = types.SimpleNamespace(worker_id=lambda: 0)
+uwsgi = sys.modules["uwsgi"] = types.SimpleNamespace(worker_id=lambda: 0, opt={"mule": True})
 
 def in_child(function):
     time.sleep(0.2)  # the other threads reach their waits, as in the master of uWSGI

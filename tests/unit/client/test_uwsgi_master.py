@@ -1,4 +1,4 @@
-"""Only the thread that imports an application in uWSGI waits for the threads that it starts."""
+"""Only the thread that imports an application in uWSGI prepares for its forks."""
 
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -10,20 +10,31 @@ from actcd.client.drivers import uwsgi_master
 from actcd.client.drivers.blocking import Background
 
 
+def uwsgi_with(*options, worker_id=0):
+    return SimpleNamespace(worker_id=lambda: worker_id, opt=dict.fromkeys(options, True))
+
+
 @pytest.mark.parametrize(
-    ("uwsgi", "on_main_thread", "waits"),
+    ("uwsgi", "on_main_thread", "expected"),
     [
-        (SimpleNamespace(worker_id=lambda: 0), True, True),
-        (SimpleNamespace(worker_id=lambda: 0), False, False),
-        (SimpleNamespace(worker_id=lambda: 1), True, False),
-        (SimpleNamespace(), True, False),  # a program's own uwsgi.py
-        (None, True, False),
+        (uwsgi_with("master"), True, ["hooks", "waiters", uwsgi_master.SETTLE_S]),
+        (uwsgi_with("mule-msg-size"), True, ["hooks", "waiters", uwsgi_master.SETTLE_S]),
+        *(
+            (uwsgi_with("master", each), True, ["waiters", uwsgi_master.SETTLE_S])
+            for each in ("mule", "mules", "mount")
+        ),
+        (uwsgi_with(), False, []),
+        (uwsgi_with(worker_id=1), True, []),
+        (SimpleNamespace(), True, []),  # a program's own uwsgi.py
+        (None, True, []),
     ],
 )
-def test_a_new_thread_settles_before_uwsgi_forks(monkeypatch, uwsgi, on_main_thread, waits):
-    pauses_s = []
+def test_a_new_thread_prepares_for_the_forks_of_uwsgi(monkeypatch, uwsgi, on_main_thread, expected):
+    steps = []
     monkeypatch.setitem(sys.modules, "uwsgi", uwsgi)
-    monkeypatch.setattr(uwsgi_master, "time", SimpleNamespace(sleep=pauses_s.append))
+    monkeypatch.setattr(uwsgi_master, "_turn_on_hooks", lambda: steps.append("hooks"))
+    monkeypatch.setattr(uwsgi_master, "_forget_waiters_at_forks", lambda: steps.append("waiters"))
+    monkeypatch.setattr(uwsgi_master, "time", SimpleNamespace(sleep=steps.append))
 
     def start():
         Background(lambda: None, "test").join()
@@ -33,4 +44,4 @@ def test_a_new_thread_settles_before_uwsgi_forks(monkeypatch, uwsgi, on_main_thr
     else:
         with ThreadPoolExecutor(1) as pool:
             pool.submit(start).result()
-    assert pauses_s == [uwsgi_master.SETTLE_S] * waits
+    assert steps == expected
