@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.net.rpc import Routes
+from actcd.proto.paths import PATHS
 from actcd.services.concurrency.runner import concurrency_methods, concurrency_streams
 from actcd.services.interceptors.auth import is_known, is_root, require, require_stream
 from actcd.services.interceptors.availability import availability_interceptor
@@ -34,39 +35,37 @@ def client_routes(node: EtcdServer, health: Health | None = None) -> Routes:
     cluster, maintenance = ClusterService(node), MaintenanceService(node, health)
     routes = Routes(
         unary={
-            "/etcdserverpb.KV/Range": kv.range,
-            "/etcdserverpb.KV/Put": kv.put,
-            "/etcdserverpb.KV/DeleteRange": kv.delete_range,
-            "/etcdserverpb.KV/Txn": kv.txn,
-            "/etcdserverpb.KV/Compact": require(node, is_root, kv.compact),
-            "/etcdserverpb.Lease/LeaseGrant": require(node, is_known, lease.grant),
-            "/etcdserverpb.Lease/LeaseRevoke": require(node, is_known, lease.revoke),
-            "/etcdserverpb.Lease/LeaseTimeToLive": require(node, is_known, lease.time_to_live),
-            "/etcdserverpb.Lease/LeaseLeases": require(node, is_known, lease.leases),
-            "/etcdserverpb.Cluster/MemberList": require(node, is_known, cluster.member_list),
-            "/etcdserverpb.Cluster/MemberAdd": cluster.member_add,
-            "/etcdserverpb.Cluster/MemberRemove": require(node, is_root, cluster.member_remove),
-            "/etcdserverpb.Cluster/MemberUpdate": require(node, is_root, cluster.member_update),
-            "/etcdserverpb.Cluster/MemberPromote": require(node, is_root, cluster.member_promote),
-            "/etcdserverpb.Maintenance/MoveLeader": require(node, is_root, cluster.move_leader),
-            "/etcdserverpb.Maintenance/Status": require(node, is_known, maintenance.status),
-            "/etcdserverpb.Maintenance/Alarm": maintenance.alarm,
-            "/etcdserverpb.Maintenance/Defragment": require(node, is_root, maintenance.defragment),
-            "/etcdserverpb.Maintenance/Hash": require(node, is_root, maintenance.hash),
-            "/etcdserverpb.Maintenance/HashKV": require(node, is_root, maintenance.hash_kv),
-            "/etcdserverpb.Maintenance/Downgrade": require(node, is_root, maintenance.downgrade),
+            PATHS["Range"]: kv.range,
+            PATHS["Put"]: kv.put,
+            PATHS["DeleteRange"]: kv.delete_range,
+            PATHS["Txn"]: kv.txn,
+            PATHS["Compact"]: require(node, is_root, kv.compact),
+            PATHS["LeaseGrant"]: require(node, is_known, lease.grant),
+            PATHS["LeaseRevoke"]: require(node, is_known, lease.revoke),
+            PATHS["LeaseTimeToLive"]: require(node, is_known, lease.time_to_live),
+            PATHS["LeaseLeases"]: require(node, is_known, lease.leases),
+            PATHS["MemberList"]: require(node, is_known, cluster.member_list),
+            PATHS["MemberAdd"]: cluster.member_add,
+            PATHS["MemberRemove"]: require(node, is_root, cluster.member_remove),
+            PATHS["MemberUpdate"]: require(node, is_root, cluster.member_update),
+            PATHS["MemberPromote"]: require(node, is_root, cluster.member_promote),
+            PATHS["MoveLeader"]: require(node, is_root, cluster.move_leader),
+            PATHS["Status"]: require(node, is_known, maintenance.status),
+            PATHS["Alarm"]: maintenance.alarm,
+            PATHS["Defragment"]: require(node, is_root, maintenance.defragment),
+            PATHS["Hash"]: require(node, is_root, maintenance.hash),
+            PATHS["HashKV"]: require(node, is_root, maintenance.hash_kv),
+            PATHS["Downgrade"]: require(node, is_root, maintenance.downgrade),
             **AuthService(node).methods(),
-            "/grpc.health.v1.Health/Check": health.check,
+            PATHS["HealthCheck"]: health.check,
             "/grpc.health.v1.Health/List": health.list_all,
         },
         streams={
-            "/etcdserverpb.KV/RangeStream": lambda stream: RangeStream(node, stream),
-            "/etcdserverpb.Watch/Watch": lambda stream: WatchStream(node, stream),
-            "/etcdserverpb.Lease/LeaseKeepAlive": lambda stream: KeepAliveStream(node, stream),
-            "/etcdserverpb.Maintenance/Snapshot": require_stream(
-                node, is_root, lambda stream: SnapshotStream(node, stream)
-            ),
-            "/grpc.health.v1.Health/Watch": health.watch,
+            PATHS["RangeStream"]: lambda stream: RangeStream(node, stream),
+            PATHS["Watch"]: lambda stream: WatchStream(node, stream),
+            PATHS["LeaseKeepAlive"]: lambda stream: KeepAliveStream(node, stream),
+            PATHS["Snapshot"]: require_stream(node, is_root, lambda stream: SnapshotStream(node, stream)),
+            PATHS["HealthWatch"]: health.watch,
         },
     )
     composed = Routes(

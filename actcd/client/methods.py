@@ -1,4 +1,4 @@
-"""The table of the API's methods: their paths, their messages, and which may be called again without harm."""
+"""The table of the API's methods: their messages, and which may be called again without harm."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from google.protobuf.message import Message
 
 from actcd.proto import rpc_pb2 as rpc
+from actcd.proto.paths import PATHS
 
 if TYPE_CHECKING:
     from types import ModuleType
@@ -61,13 +62,6 @@ def methods_in(module: ModuleType) -> dict[str, Method]:
 
 METHODS: Final = methods_in(rpc)
 """All methods of rpc.proto, by name."""
-PATHS: Final = {
-    **{name: method.path for name, method in METHODS.items()},
-    **{name: f"/v3lockpb.Lock/{name}" for name in ("Lock", "Unlock")},
-    **{name: f"/v3electionpb.Election/{name}" for name in ("Campaign", "Proclaim", "Leader", "Observe", "Resign")},
-    **{f"Health{name}": f"/grpc.health.v1.Health/{name}" for name in ("Check", "Watch")},
-}
-"""The paths of etcd's methods, by name.  Those of other files are listed, so that a start need not load them."""
 READ_PATHS: Final = frozenset(path for name, path in PATHS.items() if name in _READS)
 """The paths of the methods that write nothing to the store.  They include logins and the renewals of leases."""
 

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from actcd.client.errors import InvalidRequest
-from actcd.client.methods import PATHS
 from actcd.core.prefixes import prefix_end
 from actcd.proto import rpc_pb2 as rpc
+from actcd.proto.paths import PATHS
 
 if TYPE_CHECKING:
     from google.protobuf.message import Message

@@ -17,10 +17,11 @@ from google.protobuf.message_factory import GetMessageClass
 import actcd.proto.election_pb2
 import actcd.proto.lock_pb2
 import actcd.proto.rpc_pb2  # noqa: F401 - importing it registers the descriptors that are used here
-from actcd.client.methods import PATHS, READ_PATHS
+from actcd.client.methods import READ_PATHS
 from actcd.core.errors import NoSpace, RequestTimeout, Stopped
 from actcd.net.rpc import Code
 from actcd.proto.descriptor_pool import find
+from actcd.proto.paths import PATHS
 from actcd.proto.rpc_pb2 import ResponseHeader
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any, override
 
 from actcd.actors.messages.watch import Restored, RevisionsApplied
-from actcd.client.methods import PATHS
+from actcd.proto.paths import PATHS
 from actcd.services.interceptors.auth import CallWrapper
 from actcd.testing.history.calls import READABLE, THE_TEST, RecordedCall
 from actcd.testing.store import USER_AGENT

@@ -9,9 +9,9 @@ from actcd.client.blocking.client import Client
 from actcd.client.blocking.connections import Connections
 from actcd.client.blocking.line import Login
 from actcd.client.endpoints import Endpoint
-from actcd.client.methods import PATHS
 from actcd.client.settings import TIMEOUT_S, Settings
 from actcd.core.wire import tags
+from actcd.proto.paths import PATHS
 
 if TYPE_CHECKING:
     import socket

@@ -53,10 +53,10 @@ from actcd.actors.messages.extension_supervisor import (
     SendStreamMessage,
 )
 from actcd.actors.runtime.address import Delivery
-from actcd.client.methods import PATHS
 from actcd.core.errors import Compacted, TooManyRequests
 from actcd.core.types import MemberId, Term
 from actcd.net.rpc import OK, Code, Status
+from actcd.proto.paths import PATHS
 from actcd.proto.rpc_pb2 import (
     DeleteRangeRequest,
     DeleteRangeResponse,

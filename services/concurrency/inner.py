@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import EtcdError, NoSpace
 from actcd.net.rpc import OK
+from actcd.proto.paths import PATHS
 from actcd.proto.rpc_pb2 import WatchResponse
 from actcd.services.errors import status_of
 from actcd.services.gateway.calls import CANCELED
@@ -18,7 +19,7 @@ if TYPE_CHECKING:
 
     from actcd.net.rpc import Context, Status, StreamHandler, StreamMethod
 
-WATCH: Final = "/etcdserverpb.Watch/Watch"
+WATCH: Final = PATHS["Watch"]
 
 
 class Caller:

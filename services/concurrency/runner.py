@@ -17,6 +17,7 @@ from actcd.core.errors import AuthOldRevision, MemberBehind, RequestTimeout, Too
 from actcd.net.rpc import Code, Status
 from actcd.proto.election_pb2 import CampaignRequest, LeaderRequest, ProclaimRequest, ResignRequest
 from actcd.proto.lock_pb2 import LockRequest, UnlockRequest
+from actcd.proto.paths import PATHS
 from actcd.proto.rpc_pb2 import WatchRequest
 from actcd.services.concurrency import election, lock
 from actcd.services.concurrency.inner import WATCH, Caller, IgnoredStream, InnerCall, InnerWatch
@@ -62,20 +63,18 @@ def concurrency_methods(node: EtcdServer, routes: Routes) -> dict[str, UnaryMeth
     """Return the unary methods of Election and Lock.  They call the methods in *routes*."""
     winners: deque[int] = deque(maxlen=WINNERS_MAX)
     return {
-        "/v3electionpb.Election/Campaign": _unary(
-            node, routes, CampaignRequest, partial(election.campaign, winners=winners)
-        ),
-        "/v3electionpb.Election/Proclaim": _unary(node, routes, ProclaimRequest, election.proclaim),
-        "/v3electionpb.Election/Leader": _unary(node, routes, LeaderRequest, election.leader),
-        "/v3electionpb.Election/Resign": _unary(node, routes, ResignRequest, election.resign),
-        "/v3lockpb.Lock/Lock": _unary(node, routes, LockRequest, partial(lock.lock, winners=winners)),
-        "/v3lockpb.Lock/Unlock": _unary(node, routes, UnlockRequest, lock.unlock),
+        PATHS["Campaign"]: _unary(node, routes, CampaignRequest, partial(election.campaign, winners=winners)),
+        PATHS["Proclaim"]: _unary(node, routes, ProclaimRequest, election.proclaim),
+        PATHS["Leader"]: _unary(node, routes, LeaderRequest, election.leader),
+        PATHS["Resign"]: _unary(node, routes, ResignRequest, election.resign),
+        PATHS["Lock"]: _unary(node, routes, LockRequest, partial(lock.lock, winners=winners)),
+        PATHS["Unlock"]: _unary(node, routes, UnlockRequest, lock.unlock),
     }
 
 
 def concurrency_streams(node: EtcdServer, routes: Routes) -> dict[str, StreamMethod]:
     """Return the streaming methods of Election."""
-    return {"/v3electionpb.Election/Observe": lambda stream: ObserveStream(node, routes, stream)}
+    return {PATHS["Observe"]: lambda stream: ObserveStream(node, routes, stream)}
 
 
 def _unary[M: Message, A: Message](

@@ -17,6 +17,7 @@ from actcd.core.errors import Compacted, FutureRevision
 from actcd.core.prefixes import prefix_end
 from actcd.net.rpc import Code, Status
 from actcd.proto.kv_pb2 import Event
+from actcd.proto.paths import PATHS
 from actcd.proto.rpc_pb2 import (
     Compare,
     DeleteRangeRequest,
@@ -88,8 +89,8 @@ class CheckCancelled(NamedTuple):
 
 Step = UnaryCall | Release | Start | Watch | Next | CancelWatch | Send | CheckCancelled
 
-RANGE = "/etcdserverpb.KV/Range"
-TXN = "/etcdserverpb.KV/Txn"
+RANGE = PATHS["Range"]
+TXN = PATHS["Txn"]
 
 SESSION_TTL_S = 60
 """TTL of the lease for a client that provides none (etcd's value)."""
@@ -130,16 +131,16 @@ def transact(request: TxnRequest, *, is_bid: bool = False) -> Generator[Step, Me
 
 
 def delete(key: bytes) -> Generator[Step, Message | None, DeleteRangeResponse]:
-    return ask("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest(key=key), DeleteRangeResponse)
+    return ask(PATHS["DeleteRange"], DeleteRangeRequest(key=key), DeleteRangeResponse)
 
 
 def session(lease: int) -> Generator[Step, Message | None, int]:
     """Return the lease for the call: *lease*, which is renewed once, or a new one if that is 0."""
     if not lease:
         request = LeaseGrantRequest(TTL=SESSION_TTL_S)
-        granted = yield from ask("/etcdserverpb.Lease/LeaseGrant", request, LeaseGrantResponse)
+        granted = yield from ask(PATHS["LeaseGrant"], request, LeaseGrantResponse)
         return granted.ID
-    yield Start("/etcdserverpb.Lease/LeaseKeepAlive", LeaseKeepAliveRequest(ID=lease))
+    yield Start(PATHS["LeaseKeepAlive"], LeaseKeepAliveRequest(ID=lease))
     return lease
 
 

@@ -13,6 +13,7 @@ from google.protobuf.message import DecodeError
 
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo
 from actcd.net.rpc import OK, ClosedStreamHandler, Code, Routes, Status, Stream, StreamHandler, piece_sender
+from actcd.proto.paths import PATHS
 from actcd.proto.rpc_pb2 import WatchRequest, WatchResponse
 from actcd.services.interceptors.auth import CallWrapper
 
@@ -30,7 +31,7 @@ HEADER_BYTES_MAX: Final = 64
 NAME_CHARACTERS_MAX: Final = 256
 """Longest method name that is reported: clients can send any name."""
 
-WATCH: Final = "/etcdserverpb.Watch/Watch"
+WATCH: Final = PATHS["Watch"]
 
 
 class AuditEvent(NamedTuple):

@@ -17,6 +17,7 @@ from google.protobuf.message import DecodeError
 
 from actcd.core.errors import MemberBehind, NoLeader, NotSupportedForLearner
 from actcd.net.rpc import ClosedStreamHandler, Routes
+from actcd.proto.paths import PATHS
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.errors import status_of
 from actcd.services.interceptors.admission import Entrance
@@ -28,10 +29,10 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Call, Context, Stream, StreamHandler, StreamMethod, UnaryMethod
     from actcd.services.server import EtcdServer
 
-_STATUS: Final = "/etcdserverpb.Maintenance/Status"
-_SNAPSHOT: Final = "/etcdserverpb.Maintenance/Snapshot"
-_RANGE: Final = "/etcdserverpb.KV/Range"
-_RANGE_STREAM: Final = "/etcdserverpb.KV/RangeStream"
+_STATUS: Final = PATHS["Status"]
+_SNAPSHOT: Final = PATHS["Snapshot"]
+_RANGE: Final = PATHS["Range"]
+_RANGE_STREAM: Final = PATHS["RangeStream"]
 _CHECKED_SERVICES: Final = ("/etcdserverpb.", "/v3electionpb.", "/v3lockpb.")
 
 

@@ -9,6 +9,7 @@ import actcd.proto.rpc_pb2  # noqa: F401 - registers the descriptors that are lo
 from actcd.core.metrics import Sample
 from actcd.net.rpc import Code
 from actcd.proto.descriptor_pool import find
+from actcd.proto.paths import PATHS
 
 if TYPE_CHECKING:
     from actcd.net.rpc import Routes
@@ -20,7 +21,7 @@ GO_CODES: Final = {
 """Go's names of the status codes.  OK differs from the general rule."""
 GO_CODES[Code.OK] = "OK"
 
-STREAM_APIS: Final = {"/etcdserverpb.Watch/Watch": "watch", "/etcdserverpb.Lease/LeaseKeepAlive": "lease-keepalive"}
+STREAM_APIS: Final = {PATHS["Watch"]: "watch", PATHS["LeaseKeepAlive"]: "lease-keepalive"}
 """Streams whose failures are counted, with etcd's names for them."""
 
 ORDERLY_ENDS: Final = frozenset((Code.OK, Code.CANCELLED, Code.DEADLINE_EXCEEDED))
@@ -77,7 +78,7 @@ def samples(routes: Routes) -> list[Sample]:
         ]
         received_bytes += tally.received_bytes
         sent_bytes += tally.sent_bytes
-        if path == "/etcdserverpb.KV/Range":
+        if path == PATHS["Range"]:
             ranges += ends[Code.OK]
     failures = dict.fromkeys(STREAM_APIS.values(), 0)
     for (path, _), tally in routes.tallies.counts.items():

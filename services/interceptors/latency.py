@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, override
 
 from actcd.core.metrics import DEFRAG_BOUNDS_S, HASH_BOUNDS_S, Histogram, Sample
 from actcd.net.rpc import Code, Routes, StreamHandler
+from actcd.proto.paths import PATHS
 from actcd.services.interceptors.auth import ObservedCall
 from actcd.services.interceptors.grpc_metrics import kind_of
 
@@ -36,9 +37,9 @@ class MaintenanceTimes:
     def timed(self, routes: Routes) -> Routes:
         """Return *routes* with these calls measured."""
         timed = {
-            "/etcdserverpb.Maintenance/Hash": self._hash,
-            "/etcdserverpb.Maintenance/HashKV": self._hash_kv,
-            "/etcdserverpb.Maintenance/Defragment": self._defragment,
+            PATHS["Hash"]: self._hash,
+            PATHS["HashKV"]: self._hash_kv,
+            PATHS["Defragment"]: self._defragment,
         }
         unary = {path: self._unary(routes.unary[path], histogram) for path, histogram in timed.items()}
         return Routes({**routes.unary, **unary}, routes.streams, routes.tallies)

@@ -11,15 +11,16 @@ from typing import TYPE_CHECKING
 
 from actcd.net import supervision
 from actcd.net.rpc import ClosedStreamHandler
+from actcd.proto.paths import PATHS
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from actcd.net.rpc import Routes, Status, Stream, StreamHandler, StreamMethod
 
-EVENT_METHODS = frozenset({"/etcdserverpb.Watch/Watch", "/v3electionpb.Election/Observe"})
-RENEWAL_METHODS = frozenset({"/etcdserverpb.Lease/LeaseKeepAlive"})
-LONG_RUNNING_METHODS = EVENT_METHODS | RENEWAL_METHODS | {"/grpc.health.v1.Health/Watch"}
+EVENT_METHODS = frozenset({PATHS["Watch"], PATHS["Observe"]})
+RENEWAL_METHODS = frozenset({PATHS["LeaseKeepAlive"]})
+LONG_RUNNING_METHODS = EVENT_METHODS | RENEWAL_METHODS | {PATHS["HealthWatch"]}
 
 
 class LongRunningStreams:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from urllib.parse import unquote
 
 from actcd.core.log_rates import LogRates
+from actcd.proto.paths import PATHS
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.services.interceptors.request_stringer import entry_to_string, request_to_string
 
@@ -127,4 +128,4 @@ def _is_poll(call: Call, request: Message | bytes) -> bool:
     """
     if isinstance(request, RangeRequest):
         return request.key == b"\0" and not request.range_end
-    return call.method == "/etcdserverpb.Auth/AuthStatus"
+    return call.method == PATHS["AuthStatus"]

@@ -15,6 +15,7 @@ from actcd.core.errors import AuthFailed, AuthNotEnabled, EtcdError, NameTooLong
 from actcd.core.wire import tags
 from actcd.core.wire.varint import field
 from actcd.proto import rpc_pb2 as pb
+from actcd.proto.paths import PATHS
 from actcd.proto.raft_internal_pb2 import InternalAuthenticateRequest
 from actcd.services.decode import decode, decode_entry, reencode
 from actcd.services.errors import status_of
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
     from actcd.net.rpc import Call, UnaryMethod
     from actcd.services.server import EtcdServer
 
-_PREFIX = "/etcdserverpb.Auth/"
 _NAME_SIZE_BYTES_MAX = 32768
 """Names are keys in bbolt files. A longer one would make each snapshot fail, and would end members that run etcd."""
 
@@ -50,15 +50,15 @@ class AuthService:
         tag_of = {label: tag for tag, label in METRIC_LABELS.items()}
         labels = {name: "Auth" + name.removeprefix("Auth") for name in PROPOSED}
         proposed = {
-            _PREFIX + name: partial(self._propose, getattr(pb, f"{label}Request"), tag_of[label])
+            PATHS[name]: partial(self._propose, getattr(pb, f"{label}Request"), tag_of[label])
             for name, label in labels.items()
         }
         return {
             **proposed,
-            _PREFIX + "Authenticate": self.authenticate,
+            PATHS["Authenticate"]: self.authenticate,
             # Hashing is expensive, so callers without the permission are rejected before it.
-            _PREFIX + "UserAdd": require(self._node, is_root, self.user_add),
-            _PREFIX + "UserChangePassword": require(self._node, is_root, self.user_change_password),
+            PATHS["UserAdd"]: require(self._node, is_root, self.user_add),
+            PATHS["UserChangePassword"]: require(self._node, is_root, self.user_change_password),
         }
 
     def _propose(self, kind: type[Message], field_tag: bytes, call: Call, payload: bytes) -> None:

@@ -5,9 +5,10 @@ from __future__ import annotations
 import ast
 import re
 
-from actcd.client.methods import PATHS, methods_in
+from actcd.client.methods import methods_in
 from actcd.proto import election_pb2, health_pb2, lock_pb2, rpc_pb2
-from tests.tidy.sources import MAY_IMPORT, PACKAGE, modules, nodes_of
+from actcd.proto.paths import PATHS
+from tests.tidy.sources import MAY_IMPORT, modules, nodes_of
 
 PATH = re.compile(r"/(etcdserverpb|v3lockpb|v3electionpb|actcdpb|grpc\.health\.v1)\.\w+/\w*")
 
@@ -19,13 +20,12 @@ def test_the_table_has_the_paths_of_the_descriptors():
     assert described | {"HealthCheck": health["Check"].path, "HealthWatch": health["Watch"].path} == PATHS
 
 
-def test_only_the_table_and_the_server_write_paths():
-    """The server's routes define the paths. They lie below the client, which a member starts without."""
-    found = {
-        str(path.relative_to(PACKAGE))
-        for layer in MAY_IMPORT.keys() - {"services", "proto"}
+def test_only_paths_that_the_table_lacks_are_written_and_each_once():
+    found = [
+        node.value
+        for layer in MAY_IMPORT.keys() - {"proto"}
         for path in modules(layer)
         for node in nodes_of(path)
         if isinstance(node, ast.Constant) and isinstance(node.value, str) and PATH.fullmatch(node.value)
-    }
-    assert found == {"client/methods.py"}
+    ]
+    assert sorted(found) == ["/actcdpb.Usage/DiskUsage", "/actcdpb.Usage/Top", "/grpc.health.v1.Health/List"]

@@ -18,7 +18,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple, final
 
 from actcd.actors.messages.extension import PeerStatus
-from actcd.client.methods import PATHS
 from actcd.extension import (
     ANONYMOUS,
     Actors,
@@ -41,6 +40,7 @@ from actcd.extensions.console.pending import PendingRequests, Timeout, Visitor
 from actcd.extensions.console.usage import load, space
 from actcd.inputs.kinds import Input
 from actcd.proto import rpc_pb2 as pb
+from actcd.proto.paths import PATHS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine

@@ -6,7 +6,6 @@ from collections import defaultdict
 from itertools import count
 from typing import TYPE_CHECKING, Final, cast
 
-from actcd.client.methods import PATHS
 from actcd.core.seats.failing_extensions import FailingExtension, failing_extensions
 from actcd.extensions.console.access import Denied
 from actcd.extensions.console.advice import notices
@@ -14,6 +13,7 @@ from actcd.extensions.console.calls import as_json
 from actcd.extensions.console.history import ROUND_TRIPS, SYNCS, LastMinute, MetricsHistory, Snapshot, archives_in
 from actcd.extensions.console.pending import PendingRequests, Timeout, Visitor, reply_to
 from actcd.proto import rpc_pb2 as pb
+from actcd.proto.paths import PATHS
 from actcd.release import COMMIT, VERSION
 
 if TYPE_CHECKING:

@@ -10,7 +10,6 @@ from pathlib import Path
 from threading import Thread
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from actcd.client.methods import PATHS
 from actcd.core.watch_position import WatchPosition
 from actcd.extension import (
     Actors,
@@ -21,6 +20,7 @@ from actcd.extensions.console.access import Denied
 from actcd.extensions.console.archived_history import ArchivedHistory, read_history
 from actcd.extensions.console.pending import STATUSES, PendingRequests, Timeout, Visitor, binary, reply_to, whole
 from actcd.proto import rpc_pb2 as pb
+from actcd.proto.paths import PATHS
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from actcd.client.methods import PATHS, READ_PATHS
+from actcd.client.methods import READ_PATHS
+from actcd.proto.paths import PATHS
 
 RANGE: Final = PATHS["Range"]
 RANGE_STREAM: Final = PATHS["RangeStream"]

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import Any, override
 
-from actcd.client.methods import PATHS
 from actcd.client.namespace import KeyNamespace, MethodRewriter
 from actcd.core.errors import EmptyKey
 from actcd.proto import election_pb2, lock_pb2
+from actcd.proto.paths import PATHS
 
 
 class Namespace(KeyNamespace):

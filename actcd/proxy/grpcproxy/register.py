@@ -16,10 +16,10 @@ from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.serve import Drain
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
 from actcd.client.lease_clock import RETRY_S_MAX
-from actcd.client.methods import PATHS
 from actcd.core.prefixes import prefix_end
 from actcd.net.rpc import Code, Status
 from actcd.proto.kv_pb2 import Event
+from actcd.proto.paths import PATHS
 from actcd.proto.rpc_pb2 import (
     LeaseGrantRequest,
     LeaseGrantResponse,
