@@ -106,14 +106,14 @@ def seated(values: Mapping[str, Any], host_name: str, last_seat: Callable[[str],
         return {**values, "name": name}
     derived: dict[str, Any] = {
         "initial-advertise-peer-urls": (url,),
-        "listen-peer-urls": (url if url.is_loopback else _at(url, _ALL_ADDRESSES),),
+        "listen-peer-urls": (url if url.is_loopback else url.at(_ALL_ADDRESSES),),
     }
     if url.is_loopback:  # several members share this machine
-        derived["listen-client-urls"] = (_at(url._replace(scheme="http", port=url.port - 1), url.host),)
+        derived["listen-client-urls"] = (url._replace(scheme="http", port=url.port - 1).at(url.host),)
     listening: Sequence[Url] = values.get("listen-client-urls") or derived.get("listen-client-urls", ())
     if listening:
         everywhere = {_ALL_ADDRESSES, "::"}
-        advertised = {_at(each, url.host) if each.host in everywhere else each for each in listening}
+        advertised = {each.at(url.host) if each.host in everywhere else each for each in listening}
         derived["advertise-client-urls"] = tuple(sorted({it for it in advertised if not it.is_loopback} or advertised))
     return {**derived, **values, "name": name}
 
@@ -127,7 +127,3 @@ def _name_of(host_name: str, seats: Sequence[Seat]) -> str:
         if len(found) == 1:
             return found[0].name
     return host_name
-
-
-def _at(url: Url, host: str) -> Url:
-    return parse_url(f"{url.scheme}://{f'[{host}]' if ':' in host else host}:{url.port}")

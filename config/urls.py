@@ -55,6 +55,11 @@ class Url(NamedTuple):
         except ValueError:
             return False
 
+    def at(self, host: str) -> Url:
+        """Return the URL with this scheme and port, at *host*."""
+        authority = f"[{host}]" if ":" in host else host
+        return parse_url(f"{self.scheme}://{authority}:{self.port}")
+
 
 class InitialMember(NamedTuple):
     """One member of the initial cluster: all URLs that ``name=url,name=url`` has for one name."""
