@@ -122,6 +122,13 @@ def test_the_revision_of_a_lock_is_that_of_its_acquisition(start, client):
     assert (command.exit_code(), command.lines) == (0, [str(revision)])
 
 
+def test_the_program_of_a_nested_lock_gets_the_key_and_revision_of_that_lock(start, client):
+    program = ("sh", "-c", "echo ${ETCD_LOCK_KEY%/*} $ETCD_LOCK_REV")
+    revision = client.put("other", "") + 2
+    command = start("lock", "outer", "--", *ACTCD, "lock", "inner", "--", *program)
+    assert (command.exit_code(), command.lines) == (0, [f"inner {revision}"])
+
+
 @pytest.mark.extended
 def test_a_waiter_queues_again_after_an_outage_but_not_after_a_revocation(start, member, client):
     client.put("job/holder", "", ttl=600)
@@ -329,6 +336,7 @@ stream.send(LeaseKeepAliveRequest())
 SCRIPTS = {
     "lock-stdin": ('seq 2 | while read n; do etcdctl lock l -- sh -c "cat; echo round $n"; done', "round 1\nround 2\n"),
     "lock-descriptors": ("etcdctl lock l cat <(echo text)", "text\n"),
+    "lock-nested": ("etcdctl lock outer -- etcdctl lock inner -- sh -c 'echo ${ETCD_LOCK_KEY%/*}'", "outer\n"),
     "lock-ttl": (
         "etcdctl lock --ttl=0 l -- sh -c 'etcdctl lease timetolive ${ETCD_LOCK_KEY#l/}' | grep -o TTL.60s",
         "TTL(60s\n",
