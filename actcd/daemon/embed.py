@@ -292,7 +292,7 @@ class Node(ManagedServer):
             _launched.append(self)
             _at_exit.cover_this_process()
             self._thread.start()
-            prepare_for_fork()
+            prepare_for_fork(self._thread)
             wait_interruptibly(launched.exception, TimeoutError)  # not result(), which raises the start's own timeouts
             self._running = launched.result()
         except BaseException as error:

@@ -168,7 +168,7 @@ class Background:
     def __init__(self, function: Callable[[], None], name: str) -> None:
         self._thread = threading.Thread(target=Context().run, args=(function,), name=name, daemon=True)
         self._thread.start()
-        prepare_for_fork()
+        prepare_for_fork(self._thread)
 
     @property
     def is_running(self) -> bool:

@@ -3,32 +3,55 @@
 By default, uWSGI forks without taking the GIL and without Python's hooks.  If a thread has the GIL just then, the child
 hangs for ever.  So this module turns on uWSGI's option for these hooks.  Mules, spoolers and mounts, which that option
 does not cover, get a weaker protection.
+
+Green threads do not hold the GIL at a fork, but the master never runs them after the import.
 """
 
 from __future__ import annotations
 
+import os
 import sys
 import threading
 import time
 from functools import cache
 from typing import Final
 
+from actcd.client.log import logger
+
 SETTLE_S: Final = 0.2
 """Seconds that a new thread gets to connect and reach its first long wait."""
-CRASH_WITH_HOOKS: Final = frozenset(("mule", "mules", "mount"))
+CRASH_WITH_HOOKS: Final = frozenset(("mule", "mules", "mount", "worker-mount"))
 """Options of uWSGI 2.0 whose code runs without the GIL once the hooks are on."""
 
+_green_master_id = 0
+"""The process id of the master, if it has started a green thread."""
 
-def prepare_for_fork() -> None:
-    """Call this after starting a thread.  It acts only while uWSGI imports the application."""
+
+def prepare_for_fork(thread: threading.Thread) -> None:
+    """Call this after starting *thread*.  It acts only while uWSGI imports the application."""
+    global _green_master_id  # noqa: PLW0603 - the state of the process
     uwsgi = sys.modules.get("uwsgi")
     if uwsgi is None or not hasattr(uwsgi, "worker_id"):  # a program may have its own module of that name
         return
-    if uwsgi.worker_id() == 0 and threading.current_thread() is threading.main_thread():
-        if CRASH_WITH_HOOKS.isdisjoint(uwsgi.opt):
-            _turn_on_hooks()
-        _forget_waiters_at_forks()
-        time.sleep(SETTLE_S)
+    is_first_process = uwsgi.worker_id() == 0 and uwsgi.masterpid() in {0, os.getpid()}  # and so no mule or spooler
+    if not is_first_process or threading.current_thread() is not threading.main_thread():
+        return
+    if thread.native_id == threading.get_native_id():
+        _green_master_id = uwsgi.masterpid()
+    elif CRASH_WITH_HOOKS.isdisjoint(uwsgi.opt):
+        _turn_on_hooks()
+    _forget_waiters_at_forks()
+    time.sleep(SETTLE_S)
+
+
+def check_parent_renews() -> None:
+    """Call this in a child whose parent has leases or jobs.  It stops uWSGI if its master would lose them."""
+    if _green_master_id and _green_master_id == os.getppid() and (uwsgi := sys.modules["uwsgi"]).worker_id():
+        logger().critical(
+            "stopping uWSGI: its master runs no green threads, so it would lose the leases, locks, registrations and "
+            "jobs that were created at import; give uWSGI --lazy-apps, or create them in a worker"
+        )
+        uwsgi.stop()
 
 
 def _turn_on_hooks() -> None:

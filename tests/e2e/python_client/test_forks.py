@@ -13,7 +13,7 @@ from actcd import AsyncClient, Client
 options = {**json.loads(sys.argv[1]), "timeout": 60}
 # A thread that waits for the GIL at the fork would later demand it in the child, where nothing takes it.
 sys.setswitchinterval(1000)
-uwsgi = sys.modules["uwsgi"] = types.SimpleNamespace(worker_id=lambda: 0, opt={"mule": True})
+uwsgi = sys.modules["uwsgi"] = types.SimpleNamespace(worker_id=lambda: 0, masterpid=lambda: 0, opt={"mule": True})
 
 def in_child(function):
     time.sleep(0.2)  # the other threads reach their waits, as in the master of uWSGI
@@ -131,6 +131,34 @@ def take_again():
 with Client(**options) as client, client.lease(600):
     in_child(take_again)
 """
+
+GREEN = """
+client = Client(**options)
+cache = client.cache("green")
+channel = client._connections.watches.line.channel
+put = "import json, sys, actcd; actcd.Client(**json.loads(sys.argv[1])).put('green', 'new')"
+
+def uses_no_client():
+    os.system(shlex.join([sys.executable, "-W", "ignore", "-c", put, sys.argv[1]]))
+    time.sleep(1)  # the inherited green thread of the cache wakes
+
+in_child(uses_no_client)
+while "green" not in cache:
+    time.sleep(0.01)
+print(client._connections.watches.line.channel is channel)
+client.close()
+"""
+PATCHED = """
+import os, shlex
+from gevent import monkey
+
+monkey.patch_all(os=False)  # so waitpid() lets no green thread of the parent run
+"""
+
+
+@pytest.mark.client
+def test_an_inherited_green_thread_reads_nothing_from_its_parents_connection(secure_options):
+    assert output_of(PATCHED + PROLOGUE + GREEN, secure_options) == "True\n"
 
 
 def test_a_child_forgets_the_threads_that_wait_for_locks_in_its_parent(secure_options):

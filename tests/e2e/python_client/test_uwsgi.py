@@ -48,6 +48,12 @@ client.put(os.environ["MULE_KEY"], "runs")
 time.sleep(600)
 """
 
+GREEN = """
+from gevent import monkey
+
+monkey.patch_all()
+"""
+
 WITH_A_NODE = """
 import contextlib, json, os, socket
 from actcd import Node
@@ -118,6 +124,7 @@ def test_workers_serve_although_a_thread_of_their_master_is_busy(command, argume
         "--module=app --master --spooler=jobs",
         "--module=app --master --mules=2",
         "--mount=/=app:application --master --manage-script-name",
+        "--module=app --master --worker-mount=/second=app:application --single-interpreter",
     ],
 )
 def test_other_ways_to_run_uwsgi_serve(arguments, secure_options, tmp_path):
@@ -138,6 +145,32 @@ def test_a_mule_uses_the_client_of_its_master(source, secure_options, tmp_path):
         uwsgi(tmp_path, WITH_A_CACHE, f"--module=app {argument}", OPTIONS=secure_options, MULE_KEY=key, **variables),
     ):
         wait_for(lambda: client.get(key), 30, "the mule has written")
+
+
+@pytest.mark.parametrize(
+    ("at_import", "arguments"),
+    [
+        ("with client.lock('/migration'): os.wait() if os.fork() else os._exit(0)", "--master"),
+        ("registration = client.register('/services/own', ttl=600)", "--master --lazy-apps"),
+        ("registration = client.register('/services/first', ttl=600)", ""),
+    ],
+    ids=["a lock that ends", "lazy", "no master"],
+)
+def test_green_workers_serve_if_their_master_has_no_lease(at_import, arguments, secure_options, tmp_path):
+    application, arguments = GREEN + WITH_A_CACHE + at_import, f"--module=app --gevent=10 --processes=2 {arguments}"
+    with uwsgi(tmp_path, application, arguments, OPTIONS=secure_options, PYTHONPATH=str(ROOT / "build/green")) as get:
+        for _ in range(10):
+            assert get() > 0
+    assert not any(text in (tmp_path / "uwsgi.log").read_text() for text in ("stopping uWSGI", "Traceback"))
+
+
+@pytest.mark.parametrize("at_import", ["register('/services/green', ttl=600)", "lock('/single', ttl=600).acquire()"])
+def test_a_green_master_with_a_lease_is_stopped(at_import, secure_options, tmp_path):
+    application, log = f"{GREEN}{WITH_A_CACHE}kept = client.{at_import}", tmp_path / "uwsgi.log"
+    variables = {"OPTIONS": secure_options, "PYTHONPATH": str(ROOT / "build/green")}
+    with uwsgi(tmp_path, application, "--module=app --gevent=10 --master", **variables):
+        wait_for(lambda: "goodbye to uWSGI" in log.read_text(), 60, "uWSGI has ended")
+    assert "give uWSGI --lazy-apps" in log.read_text()
 
 
 def test_a_worker_has_no_port_of_its_masters_node(tmp_path):

@@ -1,5 +1,6 @@
 """Only the thread that imports an application in uWSGI prepares for its forks."""
 
+import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
@@ -10,8 +11,8 @@ from actcd.client.drivers import uwsgi_master
 from actcd.client.drivers.blocking import Background
 
 
-def uwsgi_with(*options, worker_id=0):
-    return SimpleNamespace(worker_id=lambda: worker_id, opt=dict.fromkeys(options, True))
+def uwsgi_with(*options, worker_id=0, master_id=os.getpid):
+    return SimpleNamespace(worker_id=lambda: worker_id, masterpid=master_id, opt=dict.fromkeys(options, True))
 
 
 @pytest.mark.parametrize(
@@ -21,8 +22,10 @@ def uwsgi_with(*options, worker_id=0):
         (uwsgi_with("mule-msg-size"), True, ["hooks", "waiters", uwsgi_master.SETTLE_S]),
         *(
             (uwsgi_with("master", each), True, ["waiters", uwsgi_master.SETTLE_S])
-            for each in ("mule", "mules", "mount")
+            for each in ("mule", "mules", "mount", "worker-mount")
         ),
+        (uwsgi_with(master_id=lambda: 0), True, ["hooks", "waiters", uwsgi_master.SETTLE_S]),
+        (uwsgi_with("mule", master_id=os.getppid), True, []),
         (uwsgi_with(), False, []),
         (uwsgi_with(worker_id=1), True, []),
         (SimpleNamespace(), True, []),  # a program's own uwsgi.py
