@@ -26,8 +26,8 @@ class AuditQueue:
         self._calls_bytes = 0
         self._lost = 0
         """Number of dropped calls that has not been reported to the extension yet."""
-        self._in_transit: ObservedCalls | None = None
-        """The message that was sent to the extension and has not been processed yet."""
+        self._in_transit: list[ObservedCalls] = []
+        """The messages that were sent to the extension and have not been processed yet. Only a stop adds a second."""
         self.lost_in_all = 0
 
     def add(self, call: AuditEvent) -> None:
@@ -40,10 +40,11 @@ class AuditQueue:
             self._calls.append(call)
             self._calls_bytes += size_bytes
 
-    def flush(self, dispatcher: ExtensionDispatcher) -> None:
-        """Send all queued calls to the extension, unless it is still processing the previous message."""
-        if self._in_transit is None and (self._calls or self._lost):
-            observed = self._in_transit = ObservedCalls(tuple(self._calls), self._lost)
+    def flush(self, dispatcher: ExtensionDispatcher, *, is_last: bool) -> None:
+        """Send all queued calls to the extension. Only the last message may overlap the previous one."""
+        if (is_last or not self._in_transit) and (self._calls or self._lost):
+            observed = ObservedCalls(tuple(self._calls), self._lost)
+            self._in_transit.append(observed)
             self._calls.clear()
             self._calls_bytes = self._lost = 0
             dispatcher.tell(TrackedMessage(observed))
@@ -54,12 +55,12 @@ class AuditQueue:
         return len(self._calls) + self._lost
 
     def acknowledge(self) -> None:
-        """Record that the extension has processed the last message."""
-        self._in_transit = None
+        """Record that the extension has processed the oldest message."""
+        del self._in_transit[:1]
 
     def end_instance(self) -> None:
         """Count undelivered calls as lost. They are not sent again, because one of them may have caused the crash."""
-        if self._in_transit is not None:
-            self._lost += len(self._in_transit.calls) + self._in_transit.lost
-            self.lost_in_all += len(self._in_transit.calls)
-            self._in_transit = None
+        for observed in self._in_transit:
+            self._lost += len(observed.calls) + observed.lost
+            self.lost_in_all += len(observed.calls)
+        self._in_transit.clear()

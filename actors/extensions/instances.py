@@ -82,7 +82,7 @@ class Extension:
         """The instance that takes requests."""
         return self.instance if self.cycle.state is State.RUNNING else None
 
-    def flush_audit(self) -> None:
+    def flush_audit(self, *, is_last: bool = False) -> None:
         """Send the observed calls to the extension if it is running."""
         if (instance := self.serving) is not None:
-            self.audit.flush(instance.dispatcher)
+            self.audit.flush(instance.dispatcher, is_last=is_last)

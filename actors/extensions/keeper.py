@@ -237,9 +237,7 @@ class InstanceKeeper:
         instance, cycle = extension.instance, extension.cycle
         if instance is not None and cycle.state is not State.STOPPING:
             if not cycle.has_crashed and not instance.is_cut_off:
-                # send the rest of the calls, even if the previous message has not been processed
-                extension.audit.acknowledge()
-                extension.flush_audit()
+                extension.flush_audit(is_last=True)
             instance.dispatcher.stop()
             self._remind(STOP_TIMEOUT_S, StillStopping(instance.number))
         cycle.stop()
@@ -256,8 +254,9 @@ class InstanceKeeper:
         wait_s = extension.cycle.end(self._clock.monotonic_s(), may_restart=self._shutdown is None)
         if wait_s is None:
             self._logger.info("stopped an extension", extension=extension.name)
-            if self._shutdown is not None:
+            if self._shutdown is not None or extension.is_removed:
                 self._warn_of_lost_calls(extension)
+            if self._shutdown is not None:
                 self._shutdown.note_end(instance.number)
             self._reconcile()
         else:
@@ -268,7 +267,7 @@ class InstanceKeeper:
             self._remind(wait_s, RestartExtension(extension.number, restarts))
 
     def _warn_of_lost_calls(self, extension: Extension) -> None:
-        """At the member's stop, log the calls that a failing extension will never get."""
+        """Log the calls that a failing extension will never get, because the member stops or the entry is gone."""
         if extension.audit.lost_in_all and (lost_count := extension.audit.unsent_count):
             self._logger.warning("calls are missing in the audit log", extension=extension.name, count=lost_count)
 

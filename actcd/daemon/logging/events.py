@@ -113,7 +113,7 @@ SECTIONS: Final = {
         Event("warn", "extension-mistake", "an extension probably has a mistake", "extension, handler, advice"),
     ),
     "Extensions that come with actcd": (
-        Event("warn", "audit-calls-missing", "calls are missing in the audit log", "extension, count", "more calls ended than could be written. The audit log contains the number, too, unless the member was stopping"),
+        Event("warn", "audit-calls-missing", "calls are missing in the audit log", "extension, count", "more calls ended than could be written; the count includes all of an interrupted write. The audit log contains it, too, unless that log has ended"),
         Event("warn", "audit-not-rotated", "the audit log cannot be rotated", "error", "no record is lost, but the file grows beyond `max-size-mib`. Mount its folder instead of the file, and let the member write to that folder"),
         Event("error", "webhook-gone", "the receiver of a webhook is gone; no further request is sent", "prefix", "it has responded with 410; change or remove the entry"),
         Event("warn", "webhook-skipped", "a webhook has skipped changes", "revision, count, keys, status", "because of `skip-oversized` or `skip-revisions`; the status is the receiver's response to the notice"),
