@@ -20,9 +20,8 @@ _WHOLE: Final = re.compile(r"[-+]?(0b[01_]+|0o?[0-7_]+|0x[0-9a-fA-F_]+|[1-9][0-9
 _FLOAT: Final = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?|[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN)")
 _TRUE: Final = frozenset(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"))
 _FALSE: Final = frozenset(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"))
-_NAMES: Final = frozenset(("y", "n", "yes", "no", "on", "off", "null"))
-"""Words that stay texts as keys.  They name no setting of etcd, but may name an option of an extension."""
 _BASE: Final = "tag:yaml.org,2002:"
+_CONVERTED: Final = frozenset(_BASE + name for name in ("null", "bool", "int", "float"))
 
 
 DEPTH_MAX: Final = 100
@@ -150,9 +149,12 @@ class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mi
         return made
 
     def flatten_mapping(self, node: yaml.MappingNode) -> None:
-        """Prepare the keys of *node*.  Called by PyYAML, also for each mapping that `<<` merges."""
+        """Keep each key as a text if a conversion would change it, like `no` or `3.10` in an extension's options.
+
+        Called by PyYAML, also for each mapping that `<<` merges.
+        """
         for key, _ in pairs_of(node):
-            if key.value.lower() in _NAMES:
+            if key.tag in _CONVERTED and str(self.yaml_constructors[key.tag](self, key)) != key.value:
                 key.tag = _BASE + "str"
         super().flatten_mapping(node)
 
