@@ -6,6 +6,7 @@ import dataclasses
 import hashlib
 import re
 import sys
+from codecs import BOM_UTF8
 from collections.abc import Mapping
 from enum import Enum
 from pathlib import PurePath
@@ -44,7 +45,8 @@ def digest_of(entry: ExtensionEntry, make: type, options: object, rules: Iterabl
     *rules* are the contents of the files that the options of a guard have read.
     """
     given = {name.replace("-", "_") for name in entry.options}
-    described = (make.__module__, tuple(entry.guard), entry.requires_login, _fields(options, given), sorted(rules))
+    files = sorted(map(_lines_of, rules))
+    described = (make.__module__, tuple(entry.guard), entry.requires_login, _fields(options, given), files)
     names = dict.fromkeys((entry.actor.partition(":")[0], *(base.__module__ for base in make.__mro__)))
     own = (name for name in names if name.partition(".")[0] not in RELEASED_PACKAGES)
     sources = [_source_digest(sys.modules[name]) for name in own if name in sys.modules]
@@ -58,12 +60,16 @@ def _fields(options: Any, given: Container[str] | None = None) -> list[object]:
         each.name: getattr(options, each.name, None)
         for each in dataclasses.fields(options)
         if each.compare and each.repr and (given is None or each.name in given)
-        if getattr(options, each.name, None) != each.default
+        if getattr(options, each.name, None) != _default_of(each)
     }
     # An option such as `schema` has either a path or the content itself.
     return _items(
         {name: of for name, of in values.items() if kinds.get(name) not in UNCOMPARED_KINDS or type(of) is dict}
     )
+
+
+def _default_of(field: dataclasses.Field[Any]) -> object:
+    return field.default if field.default_factory is dataclasses.MISSING else field.default_factory()
 
 
 def _items(values: Mapping[Any, object]) -> list[object]:
@@ -98,8 +104,13 @@ def _source_digest(module: ModuleType) -> str:
             source = module.__loader__.get_data(module.__file__)  # type: ignore[union-attr]
         except AttributeError, OSError:  # a program has made the module, or its file is gone
             source = b""
-        _sources[module] = hashlib.sha256(source).hexdigest()
+        _sources[module] = hashlib.sha256(b"\n".join(_lines_of(source))).hexdigest()
     return _sources[module]
+
+
+def _lines_of(content: bytes) -> list[bytes]:
+    """Return the lines of a file, without what editors on Windows add."""
+    return content.removeprefix(BOM_UTF8).splitlines()
 
 
 def _short(value: object) -> str:

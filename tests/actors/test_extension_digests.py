@@ -48,6 +48,7 @@ def digest(options, actor=f"{__name__}:Shop", **more):
         ({"prefix": "/a/"}, {"prefix": "/b/"}, False),
         ({"wait-s": 2}, {}, False),
         ({"wait-s": 1}, {}, True),
+        ({"headers": {}}, {}, True),
         ({"key": "/a"}, {"key": "/b"}, False),
         ({"key-prefix": "/a/"}, {"key-prefix": "/b/"}, False),
         ({"shipping-author": "a"}, {"shipping-author": "b"}, False),
@@ -95,6 +96,15 @@ def folder(tmp_path, monkeypatch):
     monkeypatch.setattr(sys, "path", list(sys.path))
     yield tmp_path
     sys.modules.pop("rotation", None)
+
+
+def test_the_line_ends_and_the_byte_order_mark_of_a_module_do_not_count(folder):
+    def of(**saving):
+        sys.modules.pop("rotation", None)
+        (folder / "rotation.py").write_text(SOURCE, **saving)
+        return digest({}, "rotation:Rotator", folder=str(folder))
+
+    assert of() == of(encoding="utf-8-sig", newline="\r\n")
 
 
 def test_the_digest_of_a_module_is_that_of_the_running_code(folder):
