@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Annotated, Any, Final, Literal, TypeAliasType, Union, get_args, get_origin
+from typing import Annotated, Any, Final, Literal, TypeAliasType, TypeVar, Union, get_args, get_origin
 
 LISTS: Final = (list, tuple, set, frozenset, Sequence)
 MAPPINGS: Final = (dict, Mapping)
@@ -37,7 +37,7 @@ class TypedDecoder:
 
     def decode_single(self, kind: Any, value: object) -> Any:
         """Return a value that is no collection. Without an override, only one that has the type already fits."""
-        if kind in (Any, object, type(value)) or (get_origin(kind) is Literal and value in get_args(kind)):
+        if kind in (Any, object, type(value)) or (get_origin(kind) is Literal and value in choices_of(kind)):
             return value
         raise Misfit
 
@@ -55,6 +55,12 @@ class TypedDecoder:
             raise Misfit
         collection = tuple if origin is Sequence else origin
         return collection(map(self.decode, parts, items, strict=True))
+
+
+def choices_of(literal: Any) -> list[object]:
+    """Return the values of a `Literal`, whose arguments may be aliases of further ones."""
+    nested = (choices_of(part) if get_origin(part) is Literal else [part] for part in parts_of(literal)[2])
+    return [choice for choices in nested for choice in choices]
 
 
 def has_fixed_length(origin: Any, parts: tuple[Any, ...]) -> bool:
@@ -77,8 +83,11 @@ def unwrapped(kind: Any) -> tuple[Any, tuple[object, ...]]:
         return inner, (*metadata, *get_args(kind)[1:])
     if not isinstance(origin, TypeAliasType):
         return kind, ()
-    arguments = dict(zip(origin.__type_params__, get_args(kind), strict=False))
+    arguments = {each: each.__default__ for each in origin.__type_params__ if each.has_default()}
+    arguments |= zip(origin.__type_params__, get_args(kind), strict=False)
     value = origin.__value__
-    if variables := getattr(value, "__parameters__", ()):
+    if isinstance(value, TypeVar):
+        value = arguments.get(value, Any)
+    elif variables := getattr(value, "__parameters__", ()):
         value = value[tuple(arguments.get(each, Any) for each in variables)]
     return unwrapped(value)

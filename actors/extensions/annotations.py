@@ -5,8 +5,9 @@ from __future__ import annotations
 import dataclasses
 import inspect
 import sys
-from annotationlib import Format
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, Final, Literal, get_type_hints
@@ -18,6 +19,18 @@ OPTION_TYPES: Final = {"Any": Any, "Literal": Literal, "Mapping": Mapping, "Path
 def parameters_of(function: Callable[..., object]) -> list[inspect.Parameter]:
     """Return the parameters of *function*, without evaluating deferred annotations."""
     return list(inspect.signature(function, annotation_format=Format.STRING).parameters.values())
+
+
+def parameter_types(function: Callable[..., object]) -> dict[str, Any]:
+    """Return the types of the parameters of *function*, except those that are unknown at run time."""
+    with suppress(NameError):
+        return get_type_hints(function)
+    names = OPTION_TYPES | inspect.unwrap(function).__globals__
+    types: dict[str, Any] = {}
+    for name, text in get_annotations(function, format=Format.STRING).items():
+        with suppress(NameError):
+            types |= get_type_hints(SimpleNamespace(__annotations__={name: text}), names)
+    return types
 
 
 def field_types(kind: type[Any]) -> dict[str, Any]:
