@@ -13,3 +13,7 @@ def test_a_key_that_a_conversion_would_change_stays_a_text(word, form):
 
 def test_other_keys_keep_their_types():
     assert list(parse_yaml(b"{404: a, -1: b, 0.99: c, True: d}").data) == [404, -1, 0.99, True]
+
+
+def test_keys_of_equal_value_stay_apart():
+    assert parse_yaml(b"{1.1: a, 1.10: b, !!binary eA==: c}").data == {1.1: "a", "1.10": "b", b"x": "c"}
