@@ -44,7 +44,7 @@ check: $(VENV)/dev.stamp ## lint, types, compilable and fast, in parallel
 test: $(VENV)/dev.stamp ## lint, types, fast without its long tests, and test-smoke; compiles nothing
 	@FAST_OPTIONS='-m "not long" -p no:hypothesispytest' $(CHECKS) fast test-smoke -- lint types
 
-test-all: test-e2e compilable ## the rest of what CI tests: test-e2e, compiled, simulations and property tests
+test-all: test-e2e compilable ## the rest of what CI tests: test-e2e, compiled, and the long tests of fast
 	$(PYTEST) $(PARALLEL) 2 --suite=fast -m long
 
 lint: $(VENV)/dev.stamp ## formatting, lint rules and generated files
@@ -254,7 +254,8 @@ coverage: $(VENV)/dev.stamp ## the handlers, functions and statements that no te
 	MAKE='$(MAKE)' $(BIN)/python -m tools.coverage $(TARGETS)
 
 # make mutants FILES='wal/holes.py wal/replay.py' TESTS=tests/unit/wal. FUNCTIONS='was_synced read' selects some.
-# Survivors do not fail it, because some are harmless. Functions with @contextmanager get no mutants.
+# Long tests run only if TESTS has no folder. Survivors do not fail it, because some are harmless.
+# Functions with @contextmanager get no mutants.
 relative = $(patsubst $(CURDIR)/%,%,$(abspath $(1)))
 mutants: $(VENV)/dev.stamp $(TESTS) ## put small mistakes into FILES, one at a time, and print those that TESTS miss
 	$(INSTALL) --constraint constraints.txt --group mutants

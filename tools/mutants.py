@@ -41,7 +41,8 @@ def mistakes(node: Any) -> Iterator[Any]:
 
 mutation_operators.append((cst.CSTNode, "mistakes", mistakes))  # outside main, because mutmut's workers need these, too
 config().only_mutate = [str(path) for path in PATHS]
-config().pytest_add_cli_args_test_selection = TESTS
+has_folder = any(Path(name).is_dir() for name in TESTS)
+config().pytest_add_cli_args_test_selection = [*TESTS, "-m", "not long"] if has_folder else TESTS
 # Parallel runs of pytest delete each other's temporary files in a shared folder, which would count as a kill.
 os.register_at_fork(after_in_child=lambda: os.environ.update(PYTEST_DEBUG_TEMPROOT=mkdtemp(dir=Path.cwd())))
 

@@ -43,6 +43,7 @@ def filled_bytes(store, value):
     return store.backend.files_bytes()
 
 
+@pytest.mark.long
 @SHAPES
 def test_a_defragmentation_beside_a_reader_returns_to_the_size_of_the_data(store, value):
     before_bytes = filled_bytes(store, value)

@@ -23,6 +23,8 @@ from actcd.storage.leveldb_writer import disk_full
 from actcd.storage.received_snapshot import replace_store
 from actcd.storage.schema import StorageError
 
+pytestmark = pytest.mark.long
+
 MIB = 1 << 20
 KEYS = sorted(Random(number).randbytes(500).hex().encode() for number in range(4000))
 KEYS_BYTES = sum(map(len, KEYS))

@@ -59,6 +59,7 @@ def point_in(archive, minute):
     return archive.point(middle_of(minute))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("puts_per_segment", [1, 7, 1000])
 @pytest.mark.parametrize(
     ("steps", "noted"),

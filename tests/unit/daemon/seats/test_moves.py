@@ -68,6 +68,7 @@ def test_a_power_loss_at_any_step_of_a_move_loses_no_data(folder, tmp_path, monk
     assert states == [{member / name: f"old {name}" for name in DATA}]
 
 
+@pytest.mark.long
 @needs_linux
 def test_a_power_loss_after_the_offer_of_new_data_loses_neither_that_nor_the_old(folder, tmp_path, monkeypatch):
     new = SeatFolder(folder.path / "work")
