@@ -31,7 +31,7 @@ def prepare_for_fork(thread: threading.Thread) -> None:
     """Call this after starting *thread*.  It acts only while uWSGI imports the application."""
     global _green_master_id  # noqa: PLW0603 - the state of the process
     uwsgi = sys.modules.get("uwsgi")
-    if uwsgi is None or not hasattr(uwsgi, "worker_id"):  # a program may have its own module of that name
+    if uwsgi is None or hasattr(uwsgi, "__file__") or not hasattr(uwsgi, "worker_id"):  # a program may have a stand-in
         return
     is_first_process = uwsgi.worker_id() == 0 and uwsgi.masterpid() in {0, os.getpid()}  # and so no mule or spooler
     if not is_first_process or threading.current_thread() is not threading.main_thread():

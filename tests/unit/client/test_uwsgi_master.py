@@ -29,6 +29,7 @@ def uwsgi_with(*options, worker_id=0, master_id=os.getpid):
         (uwsgi_with(), False, []),
         (uwsgi_with(worker_id=1), True, []),
         (SimpleNamespace(), True, []),  # a program's own uwsgi.py
+        (SimpleNamespace(worker_id=lambda: 0, __file__="uwsgi.py"), True, []),
         (None, True, []),
     ],
 )
