@@ -22,6 +22,7 @@ SAMPLE = {
     ],
     "pieces": ["torn write /a/member/db/#.log 25", "ENOSPC write /a/member/db/#.ldb 1"],
     "rebuild": ["kill rename /a/member/db/MANIFEST-# 1", "EIO read /a/member/db/.actcd-work.part/CURRENT 4"],
+    "conversion": ["EIO access /a/member/db/CURRENT 3"],
     "restore-to-volumes": ["kill mkdir /a/member/snap 1", "kill rename /a/member/db 1", "garbled read /s.db 4"],
     "cluster-recover": ["kill rename /a/recovered 1"],
     "archive-run": ["kill rename /saved/#/base/#-#-#T#Z.seg 1"],
