@@ -5,10 +5,11 @@ from __future__ import annotations
 import sys
 import threading
 from contextvars import Context
+from os import getpid
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Self
 
-from actcd.client.drivers.blocking_channel import WAIT_S_MAX, Channel
+from actcd.client.drivers.blocking_channel import WAIT_S_MAX, Channel, unless_forked
 from actcd.client.drivers.blocking_job import Job, JobFunction
 from actcd.client.drivers.blocking_shield import Shield, Shielded
 from actcd.client.drivers.system import now
@@ -94,7 +95,9 @@ def wait_for_lookup(lookup: Lookup[Any], timeout_s: float) -> None:
 
 def connect_any(addresses: list[Address], timeout_s: float) -> tuple[socket.socket, Address]:
     """Return a connection to the first of *addresses* that answers, and that one; raises OSError."""
-    return dialing.connect_any(addresses, min(timeout_s, WAIT_S_MAX))
+    process_id = getpid()
+    plug, address = dialing.connect_any(addresses, min(timeout_s, WAIT_S_MAX))
+    return unless_forked(plug, process_id), address
 
 
 def wait_in_place(signal: Signal, timeout_s: float) -> None:

@@ -135,6 +135,7 @@ with Client(**options) as client, client.lease(600):
 GREEN = """
 client = Client(**options)
 cache = client.cache("green")
+cache.wait_for(client.put("green", "old"))
 channel = client._connections.watches.line.channel
 put = "import json, sys, actcd; actcd.Client(**json.loads(sys.argv[1])).put('green', 'new')"
 
@@ -143,7 +144,7 @@ def uses_no_client():
     time.sleep(1)  # the inherited green thread of the cache wakes
 
 in_child(uses_no_client)
-while "green" not in cache:
+while cache["green"].text != "new":
     time.sleep(0.01)
 print(client._connections.watches.line.channel is channel)
 client.close()
