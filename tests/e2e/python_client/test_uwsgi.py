@@ -52,6 +52,9 @@ GREEN = """
 from gevent import monkey
 
 monkey.patch_all()
+import gevent, uwsgi
+
+uwsgi.post_fork_hook = gevent.reinit  # otherwise gevent's own resolver may hang in a worker
 """
 
 WITH_A_NODE = """
