@@ -1,6 +1,6 @@
 """Output of tools: tables, sizes and progress.
 
-Results go to standard output.  ProgressLine goes to standard error, and only if that is a terminal.
+Results go to standard output.  Progress goes to standard error, and only if that is a terminal.
 """
 
 from __future__ import annotations
