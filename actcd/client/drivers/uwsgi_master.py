@@ -46,7 +46,10 @@ def prepare_for_fork(thread: threading.Thread) -> None:
 
 def check_parent_renews() -> None:
     """Call this in a child whose parent has leases or jobs.  It stops uWSGI if its master would lose them."""
-    if _green_master_id and _green_master_id == os.getppid() and (uwsgi := sys.modules["uwsgi"]).worker_id():
+    if not _green_master_id or _green_master_id != os.getppid():
+        return
+    uwsgi = sys.modules["uwsgi"]
+    if uwsgi.worker_id():  # 0 in a process that the import itself has forked
         logger().critical(
             "stopping uWSGI: its master runs no green threads, so it would lose the leases, locks, registrations and "
             "jobs that were created at import; give uWSGI --lazy-apps, or create them in a worker"
