@@ -10,6 +10,7 @@ import os
 import sys
 from functools import cache
 from hashlib import blake2b
+from importlib import import_module
 from importlib.machinery import EXTENSION_SUFFIXES, ExtensionFileLoader, ModuleSpec
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
@@ -28,6 +29,9 @@ GROUP: Final = "actcd"
 
 INIT: Final = "init_"
 """Prefix of the functions that create modules: that of ``a.b`` is ``init_a___b``."""
+
+_RUNTIME_USERS: Final = ("actcd.core.mvcc.index.predecessors", "actcd.core.wire.varint")
+"""For each part of librt that the library uses, a module that imports it, and no other compiled module."""
 
 PLAIN_MARK: Final = "actcd/plain.txt"
 """Marks a wheel that was built with ACTCD_PURE. pip and uv cache a commit's wheel without regard to the variable."""
@@ -76,6 +80,19 @@ def use_compiled() -> None:
         return
     if compiled.modules.isdisjoint(sys.modules):
         sys.meta_path.insert(0, compiled)
+        _check_runtime(compiled)
+
+
+def _check_runtime(compiled: Compiled) -> None:
+    """Stop using the library if the installed librt has another binary interface than the one it was compiled for."""
+    for name in sorted(compiled.modules.intersection(_RUNTIME_USERS)):
+        try:
+            import_module(name)
+        except ValueError as error:
+            sys.meta_path.remove(compiled)
+            sys.modules.pop(name, None)
+            faults.append(f"{error}: install actcd again")
+            return
 
 
 faults: Final[list[str]] = []

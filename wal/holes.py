@@ -9,7 +9,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from actcd.wal.codec import decode_entry
+from actcd.core.raft.entry_codec import decode_entry
 from actcd.wal.errors import WalCorrupt
 from actcd.wal.record import ENTRY, STATE, RecordReader
 

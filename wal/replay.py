@@ -9,12 +9,12 @@ from __future__ import annotations
 from pathlib import PurePath
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.core.raft.entry_codec import decode_entry
 from actcd.core.raft.messages import Entry, EntryType, HardState
 from actcd.core.types import Index, MemberId, Term
 from actcd.wal.codec import (
     Metadata,
     SnapshotRecord,
-    decode_entry,
     decode_hard_state,
     decode_metadata,
     decode_snapshot_record,

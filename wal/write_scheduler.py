@@ -27,6 +27,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Protocol
 
+from actcd.core.raft.messages import data_size
 from actcd.core.types import Index
 
 if TYPE_CHECKING:
@@ -105,7 +106,7 @@ class WriteScheduler:
         batch.hard_state = hard_state or batch.hard_state
         batch.after.extend(after)
         batch.must_sync = batch.must_sync or must_sync
-        batch.size_bytes += sum([len(entry.data) for entry in entries])
+        batch.size_bytes += data_size(entries)
         return batch.size_bytes
 
     def save(self, snapshot: Snapshot, *, installs: bool) -> None:

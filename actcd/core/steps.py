@@ -12,6 +12,8 @@ from io import BytesIO
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from mypy_extensions import mypyc_attr
+
 from actcd.core.gil import allow_switch
 
 if TYPE_CHECKING:
@@ -44,6 +46,7 @@ class Client(Protocol):
         """Whether the result is no longer needed, which cancels the job."""
 
 
+@mypyc_attr(acyclic=True)
 class Meter:
     """Counts the work of the current step."""
 

@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.messages.wal import SaveSnapshot
+from actcd.core.raft.messages import data_size
 from actcd.core.types import Index
 from actcd.files.errors import finds_space
 
@@ -71,7 +72,7 @@ class SnapshotTrigger:
     def applied(self, entries: Sequence[Entry], *, forced: bool = False) -> None:
         """Count *entries*, and save a snapshot if it is due or *forced*."""
         self._forced |= forced
-        self._unsaved_bytes += sum([len(entry.data) for entry in entries])
+        self._unsaved_bytes += data_size(entries)
         if self._saving:
             return
         store = self._applier.store

@@ -163,7 +163,7 @@ class Subscribers:
         by_owner: dict[int, list[tuple[RequestId, bytes | EtcdError]]] = {}
         for outcome in outcomes:
             owner = owner_of(outcome[0], member)
-            if owner in self._waiters:
+            if owner is not None and owner in self._waiters:
                 by_owner.setdefault(owner, []).append(outcome)
         first: list[Notification] = []
         later: list[Notification] = []

@@ -18,6 +18,7 @@ from actcd.actors.messages.watch import (
 )
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.watch import UNHANDLED_SLICES_MAX
+from actcd.core.mvcc.watch.event import RevisionEvents
 from actcd.core.mvcc.watch.streams import StreamId
 from actcd.core.types import Term
 from actcd.proto.rpc_pb2 import (
@@ -221,7 +222,7 @@ def test_no_view_stays_open_after_a_large_deletion(watching, monkeypatch):
     transaction = store.transaction()
     transaction.delete_range(b"a", b"z")
     revised, view = transaction.end(), watching.view()
-    watching.tell(RevisionsApplied([revised._replace(events=revised.events.events(view))], view, Term(3)))
+    watching.tell(RevisionsApplied([RevisionEvents(revised.revision, revised.events.events(view))], view, Term(3)))
     assert (revisions(watching.sent()), store.backend.open_snapshots.count) == ([5, 5, 5], 0)
 
 

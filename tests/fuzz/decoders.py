@@ -28,10 +28,11 @@ from actcd.core.apply.operations import OPERANDS, Delete, Put
 from actcd.core.apply.v2_request import decode_v2_request, v2_request
 from actcd.core.mvcc import record
 from actcd.core.raft.confchange import holds_changes
+from actcd.core.raft.entry_codec import decode_entry
 from actcd.core.raft.messages import Entry, EntryType, HardState, Message, MessageType
 from actcd.core.wire.varint import field, varint
 from actcd.net.rafthttp import stream_codec
-from actcd.net.rafthttp.messages import EntryEncoder
+from actcd.net.rafthttp.messages import EntryEncoder, decode_message, encode_message
 from actcd.net.tls import certificates, leniency, name_syntax, pem, syntax
 from actcd.net.tls.anchors import anchor_of
 from actcd.net.tls.chains import Authorities, Rejected
@@ -51,6 +52,7 @@ from tests.fuzz.chains.encoding import element
 from tests.fuzz.chains.generator import straight
 from tests.fuzz.mutations import nested
 from tests.support.encoders import encode_entry
+from tests.support.raft_oracle import entry_of, message_of
 from tests.support.segments import segment_in
 
 BASE_S, PER_BYTE_S = 1.0, 20e-6
@@ -235,9 +237,19 @@ APPEND = Message(MessageType.APPEND, 1, 2, 3, 3, 299, LOG, 298)
 @decoder(*(raft_pb2.Entry.FromString(encode_entry(each)) for each in LOG))
 def raft_entry(data):
     with suppress(ValueError):
-        found = codec.decode_entry(data)
+        found = decode_entry(data)
         expected = parsed(raft_pb2.Entry, data)  # it rejects lengths that are padded to more than five bytes
-        assert expected is None or found == (expected.Term, expected.Index, expected.Type, expected.Data)
+        assert expected is None or found == entry_of(expected)
+
+
+@decoder(
+    encode_message(APPEND._replace(context=b"c", reject=True, reject_hint=1 << 63), EntryEncoder()),
+    raft_pb2.Message(type="MsgSnap", to=1, snapshot={"metadata": {"index": 300, "conf_state": {"voters": [1, 2]}}}),
+)
+def raft_message(data):
+    with suppress(ValueError):
+        found, expected = decode_message(data), parsed(raft_pb2.Message, data)
+        assert expected is None or found == message_of(expected)
 
 
 @decoder(raft_pb2.HardState.FromString(codec.encode_hard_state(HardState(3, 1 << 63, 300))))

@@ -4,10 +4,11 @@ import json
 from base64 import b64decode, b64encode
 from random import Random
 
+from actcd.core.raft.entry_codec import decode_entry
 from actcd.core.raft.messages import EntryType, HardState, Message, MessageType, Snapshot, SnapshotMetadata
 from actcd.core.raft.ready import ReadState, Ready
 from actcd.core.raft.role import bare_entry
-from actcd.net.rafthttp.messages import EntryEncoder, decode_entry, decode_message, encode_message
+from actcd.net.rafthttp.messages import EntryEncoder, decode_message, encode_message
 from tests.raft_scripts.cluster import encode_change
 
 EMPTY = Ready((), None, None, (), (), (), (), (), must_sync=False, stable=None)

@@ -265,7 +265,7 @@ def test_entries_are_parsed_like_protobuf(put: PutRequest, header: RequestHeader
     data = request.SerializeToString()
     put_data = put.SerializeToString()
     plain = parse_put(put_data, 0, len(put_data)) if len(put_data) < 0x20_0000 else None
-    is_plain = plain is not None and header.ID >= 2**56 and not (header.username or header.auth_revision or lone_id)
+    is_plain = plain is not None and header.ID != 0 and not (header.username or header.auth_revision or lone_id)
     found = parse_entry(data)
     assert (found and (fields(found[0]), found[1])) == ((fields(plain), header.ID) if is_plain else None)
 

@@ -114,8 +114,9 @@ class FakeMember:
         self.applier.apply([entry], Term(1))
         self.applier.store.flush()
         [(_, outcome)] = self.applier.take_effects().outcomes
-        for revision, changes in self.applier.take_changes():
-            for change in changes:
+        for revised in self.applier.take_changes():
+            revision = revised.revision
+            for change in revised.events:
                 kv = KeyValue.FromString(change.kv)
                 deleted = change.type is not EventType.PUT
                 if kv.key in self.history:

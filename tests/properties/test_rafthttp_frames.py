@@ -107,7 +107,7 @@ def test_a_message_is_raftpb(message: Message) -> None:
     """The generated class can read it, and so can etcd."""
     fields = raft_pb2.Message.FromString(encode_message(message, EntryEncoder()))
     read = [(entry.Term, entry.Index, int(entry.Type), entry.Data) for entry in fields.entries]
-    assert read == [tuple(entry) for entry in message.entries]
+    assert read == [entry.fields() for entry in message.entries]
     assert int(fields.type) == int(message.type)
     assert (fields.commit, fields.rejectHint) == (int(message.commit), int(message.reject_hint))
 

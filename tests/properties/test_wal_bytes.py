@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from actcd.core.raft.entry_codec import decode_entry
 from actcd.core.raft.messages import (
     ConfChange,
     ConfChangeSingle,
@@ -52,7 +53,7 @@ JOINT_CHANGES = st.builds(
 )
 
 PAIRS = {
-    "entry": (ENTRIES, encode_entry, codec.decode_entry),
+    "entry": (ENTRIES, encode_entry, decode_entry),
     "hard state": (st.builds(HardState, TERMS, MEMBERS, INDEXES), codec.encode_hard_state, codec.decode_hard_state),
     "metadata": (st.builds(codec.Metadata, MEMBERS, NUMBERS), codec.encode_metadata, codec.decode_metadata),
     "conf state": (CONF_STATES, codec.encode_conf_state, codec.decode_conf_state),
@@ -90,7 +91,7 @@ def test_decoders_only_raise_value_error(name: str, content: bytes) -> None:
 def test_entries_are_those_of_protobuf(entry: Entry) -> None:
     """The generated class can read the bytes that are encoded by hand."""
     message = raft_pb2.Entry.FromString(encode_entry(entry))
-    assert (message.Term, message.Index, int(message.Type), message.Data) == entry
+    assert (message.Term, message.Index, int(message.Type), message.Data) == entry.fields()
 
 
 @given(st.lists(ENTRIES, max_size=20), st.integers(0, (1 << 32) - 1))
@@ -99,7 +100,7 @@ def test_frames_preserve_entries(entries: list[Entry], crc: int) -> None:
     pieces, after = frame_entries(entries, crc)
     reader = RecordReader("x", frame_crc(crc) + b"".join(pieces), crc)
     records = list(iter(reader.next, None))[1:]
-    assert [codec.decode_entry(record.data) for record in records] == entries
+    assert [decode_entry(record.data) for record in records] == entries
     assert {record.kind for record in records} <= {ENTRY}
     assert reader.crc == after
 

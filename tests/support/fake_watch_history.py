@@ -8,6 +8,7 @@ from itertools import takewhile
 from actcd.core.mvcc.watch.event import Event, EventType, RevisionEvents
 from actcd.core.mvcc.watch.history import ListedEvents
 from actcd.proto import kv_pb2, rpc_pb2
+from tests.support.values import without_previous
 
 
 def put_kv(key: bytes, value: bytes, *, create: int, mod: int, version: int) -> bytes:
@@ -21,7 +22,7 @@ def response_of(frame) -> rpc_pb2.WatchResponse:
 
 def packed(revised: RevisionEvents) -> RevisionEvents:
     """Return a revision in the form of a large one, with one event in each batch."""
-    return revised._replace(events=ListedEvents(revised.events))
+    return RevisionEvents(revised.revision, ListedEvents(revised.events))
 
 
 @dataclass(frozen=True)
@@ -51,7 +52,7 @@ class FakeHistory:
     def _shown(self, revision: int, event: Event, *, want_prev: bool) -> Event:
         if want_prev and revision - 1 >= self.compact_revision:
             return event
-        return event._replace(prev_kv=None)
+        return without_previous(event)
 
 
 @dataclass

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -11,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from actcd.compiled import PACKAGES, ROOT, library_path
+from actcd.compiled import _RUNTIME_USERS, PACKAGES, ROOT, library_path
 from tests.tidy.sources import EXCEPTIONS, MAY_IMPORT
 from tools import compiled, hazard_samples, hazards
 from tools.compiled import build_in_background, build_lock, missing_requirement, sources
@@ -187,6 +188,37 @@ def test_a_second_start_does_not_disturb_the_compiler(tmp_path: Path, monkeypatc
     with build_lock(tmp_path):
         build_in_background()
     assert log.read_text() == "2 of 4"
+
+
+ANOTHER_RUNTIME = """
+import ctypes, librt.strings
+version = ctypes.CFUNCTYPE(ctypes.c_int)(lambda: 999)
+table, name = (ctypes.c_void_p * 2)(*[ctypes.cast(version, ctypes.c_void_p)] * 2), b"librt.strings._C_API"
+ctypes.pythonapi.PyCapsule_New.restype = ctypes.py_object
+librt.strings._C_API = ctypes.pythonapi.PyCapsule_New(table, name, None)
+"""
+"""Lets librt report another version of its binary interface."""
+
+
+@pytest.mark.long
+@pytest.mark.skipif(bool(missing_requirement()), reason=missing_requirement())
+@pytest.mark.extended
+def test_a_library_for_another_librt_is_left_alone(tree: Path) -> None:
+    """An upgrade of librt, which mypy depends on, must not keep a member from starting."""
+    assert build(tree, "compiled.MODULES['core/wire'] = 'varint'") == 0
+    program = (
+        "from actcd import compiled; compiled.use_compiled(); from actcd.core.wire.varint import varint;"
+        " print(varint(1 << 14).hex(), compiled.compiled_modules(), compiled.faults)"
+    )
+    assert run(program, tree) == "808001 ['actcd.core.wire.varint'] []\n"
+    assert run(ANOTHER_RUNTIME + program, tree).startswith("808001 [] ['ABI version conflict for librt.strings")
+
+
+def test_each_part_of_librt_is_checked_before_its_use() -> None:
+    def parts_in(paths):
+        return {part for path in paths for part in re.findall(r"from librt\.(\w+)", (ROOT.parent / path).read_text())}
+
+    assert parts_in(sources()) == parts_in(f"{name.replace('.', '/')}.py" for name in _RUNTIME_USERS)
 
 
 def test_a_library_that_cannot_be_loaded_is_left_alone(tree: Path) -> None:

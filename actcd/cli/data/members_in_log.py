@@ -19,14 +19,14 @@ from actcd.core.membership import v2store
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
 from actcd.core.mvcc.store import Store
-from actcd.core.raft.messages import EntryType
+from actcd.core.raft.messages import Entry, EntryType
 from actcd.core.types import MemberId, Term
 from actcd.wal.codec import decode_change
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from actcd.core.raft.messages import Entry, Snapshot
+    from actcd.core.raft.messages import Snapshot
 
 
 def membership_from_log(snapshot: Snapshot | None, entries: Iterable[Entry]) -> Applier:
@@ -50,8 +50,12 @@ def membership_from_log(snapshot: Snapshot | None, entries: Iterable[Entry]) -> 
     # The entries were committed, so the limit of learners does not apply.
     no_headers = ResponseHeaders(0, MemberId(0))
     applier = Applier(Store.open(backend), no_headers, 0, decode_change, NO_QUOTA, learners_max=sys.maxsize)
-    applier.apply([entry if _is_about_members(entry) else entry._replace(data=b"") for entry in entries], Term(0))
+    applier.apply([entry if _is_about_members(entry) else _emptied(entry) for entry in entries], Term(0))
     return applier
+
+
+def _emptied(entry: Entry) -> Entry:
+    return Entry(entry.term, entry.index, entry.type, b"")
 
 
 def _is_about_members(entry: Entry) -> bool:

@@ -40,6 +40,18 @@ def operation(data: bytes) -> str:
         return OTHER
 
 
+def _common_success(entries: Sequence[Entry], outcomes: Sequence[tuple[RequestId, bytes | EtcdError]]) -> str | None:
+    """Return the name of the request in all *entries*, if it is the same one, and none was refused."""
+    tag = entries[0].data[:1]
+    for entry in entries:
+        if not entry.data.startswith(tag):
+            return None
+    for outcome in outcomes:
+        if not isinstance(outcome[1], bytes):
+            return None
+    return METRIC_LABELS.get(tag)
+
+
 class OperationCounts:
     """Operations on the store, counted as in etcd: one each, however many keys it finds or deletes."""
 
@@ -79,15 +91,13 @@ class ApplyMetrics:
         A single entry is applied too quickly to be worth reading the clock.
         """
         share_s = took_s / len(entries)
-        requests = [METRIC_LABELS.get(entry.data[:1]) or operation(entry.data) for entry in entries if entry.data]
-        if not requests:
+        if kind := _common_success(entries, outcomes):
+            self._apply_times_of(kind, "true").observe(share_s, len(entries))
             return
+        requests = [METRIC_LABELS.get(entry.data[:1]) or operation(entry.data) for entry in entries if entry.data]
         refused = []
         if len(outcomes) == len(requests):  # otherwise some changed the members or had been applied before
             refused = [at for at, (_, outcome) in enumerate(outcomes) if type(outcome) is not bytes]
-        if not refused and requests.count(requests[0]) == len(requests):  # the usual case
-            self._apply_times_of(requests[0], "true").observe(share_s, len(requests))
-            return
         counts = Counter(requests)
         for kind, count in Counter([requests[at] for at in refused]).items():
             counts[kind] -= count

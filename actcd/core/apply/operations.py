@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from mypy_extensions import mypyc_attr
+
 from actcd.proto.rpc_pb2 import DeleteRangeRequest, RangeRequest, TxnRequest
 
 if TYPE_CHECKING:
@@ -13,6 +15,7 @@ OPERANDS: Final = ("version", "create_revision", "mod_revision", "value", "lease
 """The field of Compare that has the operand, for each target."""
 
 
+@mypyc_attr(acyclic=True)
 class Put:
     """A PutRequest."""
 

@@ -211,7 +211,7 @@ def plan_txn(state: State, request: Txn | TxnRequest) -> Steps[Plan]:
             yield
     operations: list[Operation | Plan] = []
     for op in txn.success if succeeded else txn.failure:
-        if not isinstance(op, TxnRequest):
+        if isinstance(op, Put) or not isinstance(op, TxnRequest):  # the first test is ten times as fast
             operations.append(op)
             continue
         nested = yield from plan_txn(state, op)

@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import Final
 
 from actcd.core.mvcc.key_encoding import Bucket
+from actcd.core.wire.varint import varint_size
 
 LEASE_BYTES: Final = 24
 """Size of each lease, about that of its row. It is a constant, so that a grant or revocation reads no row."""
@@ -17,17 +18,13 @@ LEASE_BYTES: Final = 24
 COUNTED_BUCKETS: Final = (Bucket.AUTH_ROLES, Bucket.AUTH_USERS, Bucket.MEMBERS)
 """The buckets whose keys and values count."""
 
-_FRAMING_BYTES: Final = 6
-"""A record's tag, the first byte of its length, and its checksum."""
+_FRAMING_BYTES: Final = 5
+"""A record's tag and its checksum."""
 
 
 def size_of_record(at: bytes, kv: bytes) -> int:
     """Return the size of the KeyValue *kv* with the record key *at*: that of its frame (storage/records/frame.py)."""
-    size_bytes = len(at) + len(kv) + _FRAMING_BYTES
-    length = len(kv) >> 7
-    while length:
-        size_bytes, length = size_bytes + 1, length >> 7
-    return size_bytes
+    return len(at) + _FRAMING_BYTES + varint_size(len(kv)) + len(kv)
 
 
 def size_of_item(key: bytes, value: bytes | None) -> int:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from actcd.core.raft import confchange, events, quorum
 from actcd.core.raft.fitness import Fitness
-from actcd.core.raft.messages import NO_NODE, Entry, EntryType, Message, MessageType
+from actcd.core.raft.messages import NO_NODE, Entry, EntryType, Message, MessageType, data_size
 from actcd.core.raft.read_index import Read, ReadOnlyQueue
 from actcd.core.raft.ready import ReadState
 from actcd.core.raft.replication import Replication
@@ -169,7 +169,7 @@ class Leader(RoleBehaviour):
     def _on_propose(self, message: Message) -> None:
         """Accept proposals from a follower. It is not notified of a rejection, as with a lost message."""
         if self._transferee != NO_NODE or self._is_early_change(message):
-            self._deferred_bytes += sum([len(entry.data) for entry in message.entries])
+            self._deferred_bytes += data_size(message.entries)
             if self._deferred_bytes <= DEFERRED_BYTES_MAX:
                 self._deferred.append(message)
             return

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from actcd.core.raft.entry_codec import decode_entry
 from actcd.core.raft.messages import (
     ConfChange,
     ConfChangeSingle,
@@ -39,7 +40,7 @@ ENTRIES = {
 def test_entries_are_written_as_etcd_3_5_does(entry: Entry, encoded: str) -> None:
     """Type, term and index are written even when zero, but empty data is not."""
     assert encode_entry(entry) == bytes.fromhex(encoded)
-    assert codec.decode_entry(bytes.fromhex(encoded)) == entry
+    assert decode_entry(bytes.fromhex(encoded)) == entry
 
 
 @pytest.mark.parametrize(("entry", "encoded"), ENTRIES.values(), ids=ENTRIES)
@@ -53,8 +54,8 @@ def test_entries_agree_with_protobuf(entry: Entry, encoded: str) -> None:
 
 def test_an_entry_without_zeros_is_read() -> None:
     """Etcd 3.7 omits zeros."""
-    assert codec.decode_entry(bytes.fromhex("1002 1803")) == Entry(Term(2), Index(3), EntryType.NORMAL, b"")
-    assert codec.decode_entry(b"") == Entry(Term(0), Index(0), EntryType.NORMAL, b"")
+    assert decode_entry(bytes.fromhex("1002 1803")) == Entry(Term(2), Index(3), EntryType.NORMAL, b"")
+    assert decode_entry(b"") == Entry(Term(0), Index(0), EntryType.NORMAL, b"")
 
 
 @pytest.mark.parametrize(
@@ -64,7 +65,7 @@ def test_an_entry_without_zeros_is_read() -> None:
 def test_invalid_entries_are_rejected(encoded: str) -> None:
     """Truncated bytes, unknown types and fields, and numbers above 64 bits all raise ValueError."""
     with pytest.raises(ValueError, match=r"entry|varint"):
-        codec.decode_entry(bytes.fromhex(encoded))
+        decode_entry(bytes.fromhex(encoded))
 
 
 def test_hard_states_are_written_with_zeros_and_read_without() -> None:

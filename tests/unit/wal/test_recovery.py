@@ -16,6 +16,7 @@ from actcd.wal.recovery import Recovered, entries_before, read_log, recover
 from actcd.wal.snapshots import Snapshotter
 from tests.support.memory_filesystem import MemoryFileSystem
 from tests.support.torn_logs import zeroed
+from tests.support.values import with_data
 from tests.unit.wal.logs import content, replace, segments
 from tests.unit.wal.logs import snapshot as snapshot_at
 
@@ -161,7 +162,7 @@ def test_a_snapshot_is_used_if_only_the_torn_write_has_its_commit(fs):
     log = new_log(fs)
     Snapshotter(SNAP, fs, 0).save(snapshot_at(1))
     log.append([entry(1)], None, snapshot_at(1))
-    log.append([entry(2)._replace(data=b"x" * 1000)], state(1))
+    log.append([with_data(entry(2), b"x" * 1000)], state(1))
     fs.end_process()
     [name] = segments(fs)
     replace(fs, name, zeroed(content(fs, name), [512]))

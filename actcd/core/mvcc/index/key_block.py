@@ -9,7 +9,12 @@ keys. A key needs no object of its own, so it takes a fraction of the memory, an
 from __future__ import annotations
 
 from math import ceil
-from typing import Final, NewType
+from typing import TYPE_CHECKING, Final, NewType
+
+from librt.strings import read_u16_be, read_u32_be, read_u64_be
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
 
 Block = NewType("Block", bytes)
 
@@ -69,17 +74,21 @@ def key_at(block: Block, place: int) -> bytes:
 
 def find(block: Block, key: bytes) -> tuple[int, bool]:
     """Return the number of lower keys, and whether *key* is present."""
-    start, size = _slots_start(block), _slot_size(block)
-    low, high = 0, (len(block) - start) // size
+    start: i64 = _slots_start(block)
+    size: i64 = _slot_size(block)
+    low: i64 = 0
+    high = (len(block) - start) // size
     prefix = block[_HEADER_SIZE_BYTES:start]
     if not key.startswith(prefix):
         return (low if key < prefix else high), False
     slot = _slot(key, len(prefix), size)
-    low_same = high_same = 0  # all slots between two others begin with the bytes that the key shares with both
+    low_same = high_same = low  # all slots between two others begin with the bytes that the key shares with both
     while low < high:
         middle = (low + high) >> 1
         at, same = start + middle * size, min(low_same, high_same)
-        while block[at + same] == slot[same]:  # compiled, this is faster than a slice
+        while same + 8 < size and read_u64_be(block, at + same) == read_u64_be(slot, same):
+            same += 8
+        while block[at + same] == slot[same]:  # compiled, these loops are faster than a slice
             same += 1
             if same == size:
                 return middle, True
@@ -134,11 +143,11 @@ def _part(block: Block, first: int, end: int) -> list[Block]:
 
 
 def _slots_start(block: Block) -> int:
-    return _HEADER_SIZE_BYTES + (block[0] << 24 | block[1] << 16 | block[2] << 8 | block[3])
+    return _HEADER_SIZE_BYTES + int(read_u32_be(block, 0))
 
 
 def _slot_size(block: Block) -> int:
-    return block[4] << 8 | block[5]
+    return int(read_u16_be(block, 4))
 
 
 def _rest(block: Block, at: int, size: int) -> bytes:

@@ -9,6 +9,7 @@ from actcd.core.raft.events import LogsDiverged
 from actcd.core.raft.log import TERM_BOUNDS_MAX, RaftLog
 from actcd.core.raft.messages import ConfState, MessageType, Snapshot, SnapshotMetadata
 from actcd.core.raft.role import bare_entry
+from tests.support.values import with_data
 from tests.unit.core.raft.nodes import acknowledge, drain, entries, make_leader, make_node, message
 
 OWN = [1, 2, 2, 4, 4, 4]
@@ -85,7 +86,7 @@ def test_a_log_that_does_not_know_its_term_contradicts_no_leader():
 def test_other_data_in_one_entry_of_the_same_term_is_found_if_it_is_committed(index, is_found):
     """The entries of a snapshot's message only mark the changes of term, and have no data."""
     log = RaftLog(entries([4, 4, 4], 4), (3, 4))
-    sent = tuple(each._replace(data=b"") if each.index == index else each for each in entries([4] * 4, 3))
+    sent = tuple(with_data(each, b"") if each.index == index else each for each in entries([4] * 4, 3))
     assert contradicts(message(MessageType.APPEND, term=4, index=2, log_term=4, entries=sent), log, 5) is is_found
     assert not contradicts(message(MessageType.SNAPSHOT, term=4, entries=sent), log, 5)
 

@@ -14,6 +14,7 @@ from actcd.core.raft.messages import (
     ConfChangeType,
     ConfChangeV2,
     ConfState,
+    Entry,
     EntryType,
     MessageType,
 )
@@ -67,7 +68,8 @@ def test_4_1_no_campaign_with_a_change_not_applied() -> None:
     """The member's own vote would count in an outdated configuration."""
     node = make_node([1, 1])
     node.step(message(MessageType.PROPOSE))
-    node.log.append((node.log.entries(2, 3)[0]._replace(index=Index(3), type=EntryType.CONF_CHANGE),))
+    [last] = node.log.entries(2, 3)
+    node.log.append((Entry(last.term, Index(3), EntryType.CONF_CHANGE, last.data),))
     node.commit_to(Index(3))
     node.campaign()
     assert isinstance(node.take_ready().events[0], CampaignRefused)
@@ -206,5 +208,5 @@ def test_4_3_the_leader_leaves_an_implicit_joint_configuration() -> None:
     for _ in range(10):
         acknowledge(node, 2)
         node.tick()
-    assert node.log.entries(3, 4)[0][2:] == (EntryType.CONF_CHANGE_V2, b"")
+    assert node.log.entries(3, 4)[0].fields()[2:] == (EntryType.CONF_CHANGE_V2, b"")
     assert node.propose_conf_change(b"", EntryType.CONF_CHANGE_V2) is ProposeResult.CONF_CHANGE_PENDING

@@ -191,7 +191,7 @@ def test_history_reads_previous_values_only_for_watched_keys() -> None:
     bench.store.flush()
     for store, searches_count in ((bench.store, 0), (Store.open(bench.backend), 2)):
         history = History(store.view()).revised(2, 10, True, watchers)
-        found = [(revision, [event.prev_kv is not None for event in events]) for revision, events in history]
+        found = [(each.revision, [event.prev_kv is not None for event in each.events]) for each in history]
         assert found == [(2, [False]), (4, [True]), (6, [True]), (7, [])]
         assert bench.backend.found_count == searches_count
 

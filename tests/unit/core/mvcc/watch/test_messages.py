@@ -9,6 +9,7 @@ from actcd.core.mvcc.watch.event import Event, EventType
 from actcd.core.mvcc.watch.frames import Frame, fragments, join_events
 from actcd.proto import kv_pb2, rpc_pb2
 from tests.support.fake_watch_history import put_kv, response_of
+from tests.support.values import without_previous
 
 HEADER = b"\x0a\x04\x08\x05\x18\x07"  # cluster_id 5, revision 7
 PUT = Event(EventType.PUT, b"k", put_kv(b"k", b"v" * 300, create=3, mod=7, version=2), b"")
@@ -33,7 +34,7 @@ def test_watch_id_field(watch_id: int) -> None:
 
 
 @pytest.mark.parametrize("prev_kv", [False, True])
-@pytest.mark.parametrize("event", [PUT, DELETE, PUT._replace(prev_kv=None)])
+@pytest.mark.parametrize("event", [PUT, DELETE, without_previous(PUT)])
 def test_event_field(event: Event, prev_kv: bool) -> None:
     """Events have the stored bytes unchanged. The previous value is included only on request."""
     expected = kv_pb2.Event(type=event.type.name, kv=kv_pb2.KeyValue.FromString(event.kv))
