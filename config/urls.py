@@ -10,9 +10,9 @@ import ipaddress
 from typing import NamedTuple
 
 from actcd.config.errors import BadValue
+from actcd.inputs.addresses import host_port, split_host_port
 
 SCHEMES = ("http", "https", "unix", "unixs")
-PORT_MAX = 65535
 
 
 class Url(NamedTuple):
@@ -21,7 +21,7 @@ class Url(NamedTuple):
     text: str
     scheme: str
     host: str
-    """Without port and brackets; for unix sockets the whole ``host:port`` part."""
+    """As sockets expect it; for unix sockets the whole ``host:port`` part."""
     port: int
     """0 for unix sockets."""
     path: str
@@ -57,8 +57,7 @@ class Url(NamedTuple):
 
     def at(self, host: str) -> Url:
         """Return the URL with this scheme and port, at *host*."""
-        authority = f"[{host}]" if ":" in host else host
-        return parse_url(f"{self.scheme}://{authority}:{self.port}")
+        return parse_url(f"{self.scheme}://{host_port(host, self.port)}")
 
 
 class InitialMember(NamedTuple):
@@ -79,7 +78,10 @@ def parse_url(text: str) -> Url:
     authority, slash, path = rest.partition("/")
     if scheme in {"unix", "unixs"}:
         return Url(text=text, scheme=scheme, host=authority, port=0, path=slash + path)
-    host, port = _split_host_port(authority, text)
+    try:
+        host, port = split_host_port(authority)
+    except ValueError:
+        raise BadValue(f'URL address does not have the form "host:port": {text}') from None
     if slash:
         raise BadValue(f"URL must not contain a path: {text}")
     return Url(text=text, scheme=scheme, host=host, port=port, path="")
@@ -98,17 +100,6 @@ def parse_initial_cluster(text: str) -> tuple[InitialMember, ...]:
             name, _, url = part.partition("=")
             urls_by_name.setdefault(name, []).append(parse_url(url))
     return tuple(InitialMember(name, tuple(sorted(urls))) for name, urls in sorted(urls_by_name.items()))
-
-
-def _split_host_port(authority: str, text: str) -> tuple[str, int]:
-    host, colon, port = authority.rpartition(":")
-    if host.startswith("[") and host.endswith("]"):
-        host = host[1:-1]
-    elif ":" in host or "[" in host or "]" in host:
-        colon = ""
-    if not colon or not (port.isascii() and port.isdigit()) or int(port) > PORT_MAX:
-        raise BadValue(f'URL address does not have the form "host:port": {text}')
-    return host, int(port)
 
 
 DEFAULT_PEER_URLS = parse_urls("http://localhost:2380")

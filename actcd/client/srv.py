@@ -6,9 +6,11 @@ from typing import TYPE_CHECKING
 
 from actcd.client.endpoints import read_endpoint
 from actcd.net import dns_srv
+from actcd.net.dns_query import Unanswered
 from actcd.net.lookups import Lookup
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
     from socket import socket
 
     from actcd.client.endpoints import Endpoint
@@ -17,7 +19,22 @@ if TYPE_CHECKING:
 
 def look_up(settings: Settings) -> Lookup[tuple[dns_srv.SrvEndpoint, ...]]:
     """Begin the lookup of the records, whose result() raises LookupFailed."""
-    return Lookup(dns_srv.find_clients, settings.srv_domain, settings.srv_name, dns_srv.lookup_srv)
+    return Lookup(_records, settings.srv_domain, settings.srv_name)
+
+
+def _records(last: tuple[dns_srv.SrvEndpoint, ...] | None, domain: str, suffix: str) -> tuple[dns_srv.SrvEndpoint, ...]:
+    """Return the records with and without TLS.  Raises OSError if the question for a kind that *last* has fails."""
+    known = {dns_srv.service_of(dns_srv.CLIENTS, suffix, each.url.partition(":")[0]) for each in last or ()}
+
+    def lookup(service: str, domain: str) -> Sequence[dns_srv.Srv]:
+        try:
+            return dns_srv.lookup_srv(service, domain)
+        except Unanswered as failure:
+            if service in known:
+                raise OSError(str(failure)) from failure
+            raise
+
+    return dns_srv.find_clients(domain, suffix, lookup)
 
 
 def tie(lookup: Lookup[tuple[dns_srv.SrvEndpoint, ...]], endpoint: Endpoint, connection: socket) -> None:

@@ -11,7 +11,8 @@ from base64 import b64encode
 from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import unquote_to_bytes, urlsplit
 
-from actcd.net.dialing import connect, connect_async, host_port
+from actcd.inputs.addresses import address_of, host_port
+from actcd.net.dialing import connect, connect_async
 
 if TYPE_CHECKING:
     import socket
@@ -146,17 +147,17 @@ def _parsed(name: str, text: str) -> Proxy | None:
     invalid = f"{name} must have the form http://[USER:PASSWORD@]HOST[:PORT]"
     try:
         parts = urlsplit(text if "://" in text else f"http://{text}")
-        port = parts.port or 80
+        host, port = address_of(text)
     except ValueError:
         raise ValueError(invalid) from None
     if parts.scheme != "http":
         raise ValueError(f"{invalid}: proxies with TLS or SOCKS are not supported")
-    if not parts.hostname or parts.path.strip("/"):
+    if not host or parts.path.strip("/"):
         raise ValueError(invalid)
     if parts.username is None:
-        return Proxy(parts.hostname, port)
+        return Proxy(host, port)
     credentials = b64encode(unquote_to_bytes(f"{parts.username}:{parts.password or ''}")).decode()
-    return Proxy(parts.hostname, port, (("Proxy-Authorization", f"Basic {credentials}"),))
+    return Proxy(host, port, (("Proxy-Authorization", f"Basic {credentials}"),))
 
 
 def _covers(entry: str, host: str, port: int) -> bool:

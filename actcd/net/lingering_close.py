@@ -8,7 +8,7 @@ import termios
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from actcd.net.dialing import host_port
+from actcd.inputs.addresses import host_port
 from actcd.net.tls.certificates import common_name_in
 
 if TYPE_CHECKING:

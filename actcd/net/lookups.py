@@ -1,4 +1,4 @@
-"""Lookups in DNS that have a time limit, and fall back on their last answer while the name server is silent.
+"""Lookups in DNS that have a time limit, and fall back on their last answer while the name server fails.
 
 A last answer serves only while no fresh one can be had.  A connection that relies on it is *tied* to the name: the name
 server is asked until it answers, and the connection ends if that answer contradicts it.
@@ -74,7 +74,10 @@ class _Permits:
 
 
 class Lookup[T]:
-    """One wait for the result of ``ask(name, *arguments)``.  A context manager."""
+    """One wait for the result of ``ask(last, name, *arguments)``.  A context manager.
+
+    *last* is the last answer, or None.  It is kept if *ask* raises an OSError that does not report an unknown name.
+    """
 
     def __init__(self, ask: Callable[..., T], name: str, *arguments: Hashable, is_local: bool = False) -> None:
         """Begin the lookup.  One that *is_local* needs no name server, and so no thread."""
@@ -262,8 +265,9 @@ class _Question:
             return
         self._asked_s = time.monotonic()
         outcome: _Answer[object] | Exception
+        last = self.last
         try:
-            outcome = self.last = _Answer(self._ask(*self._arguments))
+            outcome = self.last = _Answer(self._ask(last.value if last else None, *self._arguments))
             self.missed_s = -math.inf
         except Exception as error:  # noqa: BLE001 - result() raises it
             outcome = copy(error)  # without the traceback, which refers to this frame

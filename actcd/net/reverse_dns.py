@@ -9,6 +9,7 @@ import socket
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from actcd.net.dns_query import system_resolver
 from actcd.net.tls.certificates import address_in, is_host_name
 
 if TYPE_CHECKING:
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
 HOSTS: Final = Path("/etc/hosts")
 LOOKUP_TIMEOUT_S: Final = 3.0
 """Time for the PTR records, well below that for a TLS handshake."""
+RETRY_S: Final = 2
+"""Time after which the next name server is asked."""
 
 
 def names_of(host: str) -> Iterator[str]:
@@ -43,10 +46,9 @@ def names_in_hosts(host: str, path: Path = HOSTS) -> list[str]:
 def pointer_records(host: str) -> list[str]:
     """Return the valid host names in the PTR records of the address *host*."""
     import dns.exception  # slow to import, and only needed if the first name does not match
-    import dns.resolver
 
     try:
-        answer = dns.resolver.resolve_address(host.partition("%")[0], lifetime=LOOKUP_TIMEOUT_S)
+        answer = system_resolver(RETRY_S).resolve_address(host.partition("%")[0], lifetime=LOOKUP_TIMEOUT_S)
     except dns.exception.DNSException, OSError:
         return []
     return [name for record in answer if is_host_name(name := record.target.to_text(omit_final_dot=True))]

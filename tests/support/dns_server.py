@@ -1,10 +1,12 @@
-"""A name server on loopback that returns SRV and PTR records over UDP."""
+"""A name server on loopback that returns records over UDP, or fails."""
 
 from __future__ import annotations
 
+import os
 import socket
 import threading
 from contextlib import contextmanager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import dns.flags
@@ -16,12 +18,21 @@ import dns.rrset
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
+    import pytest
+
+
+FAILS, SILENT = "SERVFAIL", "silence"
+
 
 @contextmanager
-def serving(records: Mapping[str, list[str]]) -> Iterator[tuple[str, int]]:
-    """Serve *records*: texts such as ``0 0 2380 host.`` by name. Yield the server's address and port."""
+def serving(records: Mapping[str, list[str] | str], port: int = 0) -> Iterator[tuple[str, int]]:
+    """Serve *records*, which may change meanwhile. Yield the server's address and port.
+
+    A key is a name, or a name and a type: ``a.test AAAA``.  A value is FAILS, SILENT, or a list of texts such as
+    ``0 0 2380 host.``.  Other names do not exist.
+    """
     server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-    server.bind(("127.0.0.1", 0))
+    server.bind(("127.0.0.1", port))
     thread = threading.Thread(target=_serve, args=(server, records))
     thread.start()
     try:
@@ -33,25 +44,33 @@ def serving(records: Mapping[str, list[str]]) -> Iterator[tuple[str, int]]:
         server.close()
 
 
-def resolver_of(address: tuple[str, int]) -> dns.resolver.Resolver:
-    """Return a resolver that uses only this server."""
-    resolver = dns.resolver.Resolver(configure=False)
-    resolver.nameservers, resolver.port = [address[0]], address[1]
-    return resolver
+def use(address: tuple[str, int], monkeypatch: pytest.MonkeyPatch, resolv_conf: Path = Path(os.devnull)) -> None:
+    """Let actcd's own questions go to this server.  resolv.conf cannot name a port."""
+    reset = dns.resolver.Resolver.reset
+
+    def reset_to_this_port(resolver: dns.resolver.Resolver) -> None:
+        reset(resolver)
+        resolver.port = address[1]
+
+    monkeypatch.setattr(dns.resolver.Resolver, "reset", reset_to_this_port)
+    monkeypatch.setattr("actcd.net.dns_query.RESOLV_CONF", resolv_conf)
 
 
-def _serve(server: socket.socket, records: Mapping[str, list[str]]) -> None:
+def _serve(server: socket.socket, records: Mapping[str, list[str] | str]) -> None:
     while True:
         data, client = server.recvfrom(4096)
         if not data:
             return
         query = dns.message.from_wire(data)
-        answer = dns.message.make_response(query)
+        answer = dns.message.make_response(query, recursion_available=True)
         answer.flags |= dns.flags.AA
-        name = query.question[0].name
-        texts = records.get(name.to_text(omit_final_dot=True))
-        if texts is None:
-            answer.set_rcode(dns.rcode.NXDOMAIN)
+        question = query.question[0]
+        name = question.name.to_text(omit_final_dot=True)
+        texts = records.get(f"{name} {question.rdtype.name}", records.get(name))
+        if texts == SILENT:
+            continue
+        if texts in (None, FAILS):
+            answer.set_rcode(dns.rcode.SERVFAIL if texts else dns.rcode.NXDOMAIN)
         elif texts:
-            answer.answer.append(dns.rrset.from_text_list(name, 60, "IN", query.question[0].rdtype, texts))
+            answer.answer.append(dns.rrset.from_text_list(question.name, 60, "IN", question.rdtype, texts))
         server.sendto(answer.to_wire(), client)

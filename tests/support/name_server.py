@@ -1,7 +1,8 @@
 """A name server for names that end in ``.test``, which can be silent, slow, or change its answers.
 
-It replaces `socket.getaddrinfo`, because the system's resolver cannot be redirected without namespaces.  Its state is a
-file, so that child processes with its `environment` see the same.
+It replaces `socket.getaddrinfo`, because the system's resolver cannot be redirected without namespaces;
+tests/e2e/process/test_real_names.py has the real one.  Its state is a file, so that child processes with its
+`environment` see the same.
 """
 
 import json
@@ -12,6 +13,7 @@ import time
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 
 class NameServer:
@@ -37,7 +39,7 @@ class NameServer:
         self._save(mood="silent")
 
     def fail(self):
-        """Respond with SERVFAIL."""
+        """Respond with SERVFAIL, which glibc can report as an unknown name."""
         self._save(mood="fails")
 
     def _save(self, **changes):
@@ -48,17 +50,17 @@ class NameServer:
     @contextmanager
     def in_this_process(self):
         """Serve this process, which then knows no earlier answers."""
-        from actcd.net import lookups
+        from actcd.net import dns_query, lookups
 
         lookups._shared_question.cache_clear()
-        original = install(self._path)
+        original, records = install(self._path), dns_query.records
         try:
             yield self
         finally:
             self.fail()
             for thread in lookup_threads():
                 thread.join()
-            socket.getaddrinfo = original
+            socket.getaddrinfo, dns_query.records = original, records
 
 
 def lookup_threads():
@@ -77,9 +79,18 @@ def _getaddrinfo(path, original, host, port, *arguments, **options):
     while (state := json.loads(path.read_text()))["mood"] == "silent":
         time.sleep(0.02)
     time.sleep(state["delay_s"])
-    if state["mood"] == "fails":
-        raise socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution")
-    if not (addresses := state["names"].get(host)):
+    if state["mood"] == "fails" or not (addresses := state["names"].get(host)):
+        from actcd.net import dns_query  # only now, because a program may have to import something else first
+
+        dns_query.records = partial(_records, path)
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
     parts = [address.partition(":") for address in addresses]
     return [(socket.AF_INET, socket.SOCK_STREAM, 6, "", (ip, int(own or port or 0))) for ip, _, own in parts]
+
+
+def _records(path, name, kind):
+    from actcd.net.dns_query import Unanswered
+
+    if (state := json.loads(path.read_text()))["mood"] != "answers":
+        raise Unanswered(f"lookup {name}: SERVFAIL")
+    return [SimpleNamespace(address=each.partition(":")[0]) for each in state["names"].get(name, ()) if kind == "A"]

@@ -9,6 +9,7 @@ from prometheus_client.core import CollectorRegistry, CounterMetricFamily, Gauge
 from prometheus_client.registry import Collector
 
 from actcd.cli.client.errors import CommandError
+from actcd.inputs.addresses import split_host_port
 from actcd.services.http.metric_families import FAMILIES
 
 if TYPE_CHECKING:
@@ -32,12 +33,13 @@ class _RecordingCollector(Collector):
 
 def serve_metrics(address: str, recording: Recording) -> None:
     """Serve the metrics of *recording* at *address*, on a thread of their own. Raises CommandError."""
-    host, _, port = address.rpartition(":")
-    if not port.isdecimal():
-        raise CommandError(f"--metrics {address}: expected HOST:PORT")
+    try:
+        host, port = split_host_port(address)
+    except ValueError as error:
+        raise CommandError(f"--metrics {address}: expected HOST:PORT") from error
     registry = CollectorRegistry()
     registry.register(_RecordingCollector(recording))
     try:
-        start_http_server(int(port), host.strip("[]") or "0.0.0.0", registry)  # noqa: S104 - as the flag says
-    except (OSError, ValueError, OverflowError) as error:
+        start_http_server(port, host or "0.0.0.0", registry)  # noqa: S104 - as the flag says
+    except (OSError, ValueError) as error:
         raise CommandError(f"--metrics {address}: {error}") from error

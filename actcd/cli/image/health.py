@@ -11,6 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NoReturn
 
+from actcd.inputs.addresses import split_host_port
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -69,9 +71,8 @@ def check_arguments(environ: Mapping[str, str]) -> list[str]:
 
 
 def _check_gateway(address: str) -> NoReturn:
-    host, _, port = address.rpartition(":")
     try:
-        socket.create_connection((host.strip("[]"), int(port)), _CONNECT_TIMEOUT_S).close()
+        socket.create_connection(split_host_port(address), _CONNECT_TIMEOUT_S).close()
     except OSError as error:
         sys.exit(f"{address} is unhealthy: {error.strerror or error}")
     sys.stdout.write(f"{address} is healthy: the gateway accepts connections\n")

@@ -25,7 +25,9 @@ from actcd.daemon.listeners.sockets import listen_tcp
 from actcd.daemon.logging.logger import make_logger
 from actcd.daemon.process.rlimit import raise_limit
 from actcd.daemon.process.systemd import notify_ready
-from actcd.net.dns_srv import LookupFailed, Srv, find_clients, lookup_srv
+from actcd.inputs.addresses import split_host_port
+from actcd.net.dns_query import LookupFailed
+from actcd.net.dns_srv import Srv, find_clients, lookup_srv
 from actcd.proxy.tcpproxy.remotes import Remotes
 from actcd.proxy.tcpproxy.secure_endpoints import validate_secure_endpoints
 from actcd.proxy.tcpproxy.tcp_proxy import TcpProxy
@@ -40,8 +42,6 @@ if TYPE_CHECKING:
 EXIT_FAILED = 1
 RETRY_DELAY_0_S = 300.0
 """Seconds between retries if the flag retry-delay is 0."""
-
-PORT_MAX = 65535
 
 
 class GatewayError(Exception):
@@ -136,14 +136,10 @@ def _parsed_endpoint(endpoint: str) -> Srv:
 
 
 def _parsed(address: str) -> tuple[str, int] | None:
-    host, colon, port = address.rpartition(":")
-    if host.startswith("[") and host.endswith("]"):
-        host = host[1:-1]
-    elif ":" in host:
+    try:
+        return split_host_port(address)
+    except ValueError:
         return None
-    if not colon or not (port.isascii() and port.isdigit()) or int(port) > PORT_MAX:
-        return None
-    return host, int(port)
 
 
 def _refuse(text: str) -> NoReturn:

@@ -44,7 +44,9 @@ from actcd.daemon.process.ticker import Ticker
 from actcd.daemon.shutdown import close_listeners
 from actcd.daemon.tls.self_signed import SelfSignedError, self_signed
 from actcd.daemon.wiring.environment import Spawner
-from actcd.net.dns_srv import LookupFailed, find_clients
+from actcd.inputs.addresses import split_host_port
+from actcd.net.dns_query import LookupFailed
+from actcd.net.dns_srv import find_clients
 from actcd.net.http_proxy import DIRECT, proxies_in
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import Limits, Routes
@@ -77,8 +79,6 @@ TICK_S = 0.1
 DRAIN_TIMEOUT_S = 5.0
 RECEIVE_BYTES_MAX = 4 * 1024 * 1024
 """Largest message from a client (the default of grpc-go, which etcd's proxy does not change)."""
-
-PORT_MAX = 65535
 
 
 class ProxyStartError(Exception):
@@ -399,13 +399,9 @@ def metrics_address(url: str) -> str:
 
 def listen(address: str) -> socket.socket:
     """Return a socket that listens on *address*.  Raises ProxyStartError."""
-    host, colon, port = address.rpartition(":")
-    host = host.removeprefix("[").removesuffix("]")
-    if not colon or not (port.isascii() and port.isdigit()):
-        raise ProxyStartError(f"listen tcp: address {address}: missing port in address")
-    if int(port) > PORT_MAX:
-        raise ProxyStartError(f"listen tcp: address {port}: invalid port")
     try:
-        return listen_tcp(host, int(port))
+        return listen_tcp(*split_host_port(address))
+    except ValueError as error:
+        raise ProxyStartError(f"listen tcp: address {address}: {error}") from error
     except OSError as error:
         raise ProxyStartError(f"listen tcp {address}: {(error.strerror or str(error)).lower()}") from error

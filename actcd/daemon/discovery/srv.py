@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.config.errors import BadValue
 from actcd.config.urls import parse_initial_cluster
-from actcd.net.dns_srv import LookupFailed, service_of
+from actcd.net.dns_query import LookupFailed
+from actcd.net.dns_srv import service_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence

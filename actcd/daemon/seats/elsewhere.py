@@ -6,7 +6,8 @@ import socket
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
-from urllib.parse import urlsplit
+
+from actcd.inputs.addresses import address_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -34,10 +35,10 @@ def _addresses(urls: Iterable[str]) -> set[tuple[str, int]]:
     found = set()
     for url in urls:
         with suppress(OSError, ValueError):
-            parts = urlsplit(url)
-            if parts.scheme in {"http", "https"} and parts.hostname and parts.port:
-                found.add((parts.hostname, parts.port))
-                found |= {(str(it[4][0]), parts.port) for it in socket.getaddrinfo(parts.hostname, parts.port)}
+            host, port = address_of(url)
+            if url.startswith("http") and host and port:
+                found.add((host, port))
+                found |= {(str(it[4][0]), port) for it in socket.getaddrinfo(host, port)}
     return found
 
 

@@ -9,10 +9,10 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from actcd.client.tls import TlsFiles, make_context
+from actcd.inputs.addresses import address_of
 from actcd.net.http_request import send_request
 
 TIMEOUT_S: Final = 2.0
-_PORTS: Final = {"http": 80, "https": 443}
 
 
 def fetch(url: str, ca: str, cert: str, key: str, *, path: str, body: bytes | None = None) -> bytes:
@@ -22,15 +22,14 @@ def fetch(url: str, ca: str, cert: str, key: str, *, path: str, body: bytes | No
     file or the URL is unusable, and OSError.
     """
     parts = urlsplit(url)
-    if parts.scheme not in _PORTS or not parts.hostname:
+    if parts.scheme not in {"http", "https"} or not parts.hostname:
         raise ValueError(f"{url} is no URL of HTTP")
     context = None
     if parts.scheme == "https":
         context = make_context(TlsFiles(ca or None, cert or None, key or None))
         context.set_alpn_protocols(["http/1.1"])
     return send_request(
-        parts.hostname,
-        parts.port or _PORTS[parts.scheme],
+        *address_of(url),
         path,
         timeout_s=TIMEOUT_S,
         context=context,

@@ -6,10 +6,12 @@ Connections are reused after a complete response.  Used on one event loop only.
 from __future__ import annotations
 
 import asyncio
+import socket
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple, override
 from urllib.parse import urlsplit
 
+from actcd.inputs.addresses import address_of
 from actcd.net.dialing import connect_async
 from actcd.net.event_loop import drop_tracebacks
 from actcd.net.http1.chunks import LAST_CHUNK, BodyFault, chunk
@@ -19,7 +21,6 @@ from actcd.net.rafthttp.response import ResponseReader
 from actcd.net.tls.context import TlsConfigurationError
 
 if TYPE_CHECKING:
-    import socket
     from collections.abc import AsyncIterator, Callable, Sequence
 
     from actcd.net.tls.context import ClientTls
@@ -64,22 +65,23 @@ async def dial[P: asyncio.BaseProtocol](
 
     def bind(outgoing: socket.socket) -> None:
         if local_address:
-            outgoing.bind((local_address, 0))
+            outgoing.bind(socket.getaddrinfo(local_address, 0)[0][4])  # a pair would lose a zone
 
     try:
         parts = urlsplit(url)
+        is_unix = parts.scheme in {"unix", "unixs"}
+        host, port = (parts.hostname or "", 0) if is_unix else address_of(url)
         secure = name = None
         if parts.scheme in {"https", "unixs"}:
             if tls is None:
                 raise PeerUnreachable(f"{url} requires TLS, but no TLS files are configured for peers")
-            secure, name = tls.context(), tls.server_name or parts.hostname or "localhost"
+            secure, name = tls.context(), tls.server_name or host or "localhost"
         async with asyncio.timeout(timeout_s):
-            if parts.scheme in {"unix", "unixs"}:
+            if is_unix:
                 _, unix = await loop.create_unix_connection(
                     make, parts.netloc + parts.path, ssl=secure, server_hostname=name
                 )
                 return unix
-            host, port = parts.hostname or "", parts.port or 0
             proxy = proxies.for_host(host, port, secure=secure is not None)
             if proxy is None:
                 outgoing = await connect_async(host, port, bind, timeout_s=timeout_s)
@@ -105,7 +107,7 @@ def request_head(
         if (
             proxies.http is not None
             and parts.scheme == "http"
-            and proxies.for_host(parts.hostname or "", parts.port or 0, secure=False) is not None
+            and proxies.for_host(*address_of(url), secure=False) is not None
         ):
             path, headers = f"http://{host}{path}", (*headers, *proxies.http.headers)
     fields = (f"{name}: {value}" for name, value in headers)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ssl
 from typing import TYPE_CHECKING, Any, cast
 
+from actcd.inputs.addresses import without_zone
 from actcd.net.tls.internals import StandardContext
 
 if TYPE_CHECKING:
@@ -86,7 +87,7 @@ class SessionContext(StandardContext):
 
 def _ascii(name: str | bytes | None) -> str:
     if isinstance(name, str):
-        name = name.encode("idna")
+        name = without_zone(name).encode("idna")
     return name.decode("ascii") if name else ""
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import shutil
 import signal
 import socket
 import subprocess
@@ -18,18 +17,11 @@ from actcd.daemon.listeners.sockets import listen
 from actcd.net.lingering_close import peer_name
 from tests.e2e.forked import ForkedProcess
 from tests.e2e.harness import ROOT, STOP_TIMEOUT_S, Program, Server, actcd, reserve_port, running, wait_for
+from tests.support.namespaces import namespace
 
 pytestmark = pytest.mark.e2e
 
 ACTCD = (sys.executable, "-m", "actcd")
-
-
-def namespace(*kinds):
-    """Return the command that runs a program in new namespaces; skip the test if that is not allowed."""
-    command = ("unshare", "--map-root-user", *kinds)
-    if not shutil.which("unshare") or subprocess.run([*command, "true"], check=False, capture_output=True).returncode:
-        pytest.skip("needs namespaces")
-    return command
 
 
 @pytest.fixture

@@ -6,7 +6,6 @@ The commands run in this process, up to the start of their actors. arrivals.py e
 from dataclasses import fields
 from types import SimpleNamespace
 
-import dns.resolver
 import pytest
 
 from actcd.cli.serve import gateway, grpc_proxy, v2_proxy
@@ -22,7 +21,7 @@ from tests.e2e.given_settings import as_config, as_flags
 from tests.e2e.harness import initial_cluster
 from tests.e2e.process.arrivals import Recorder, Row, chosen_in, covered_by, expected_by
 from tests.e2e.security import barriers
-from tests.support.dns_server import resolver_of, serving
+from tests.support.dns_server import serving, use
 from tests.support.sources import needs_sources
 
 pytestmark = [pytest.mark.e2e, needs_sources]
@@ -178,7 +177,7 @@ def test_each_setting_of_proxy_on_changes_its_own_place_and_no_other(server, rec
 
 def test_a_member_from_dns_needs_tls_or_insecure_discovery(server, recorder, monkeypatch):
     with serving({"_etcd-client-a._tcp.example.org": [f"0 0 {server.client_port} localhost."]}) as address:
-        monkeypatch.setattr(dns.resolver, "default_resolver", resolver_of(address))
+        use(address, monkeypatch)
         for is_insecure, endpoint in ((False, server.endpoint), (True, f"localhost:{server.client_port}")):
             flags = {"discovery-srv": "example.org", "discovery-srv-name": "a", "insecure-discovery": is_insecure}
             start(grpc_proxy, server, flags)

@@ -28,7 +28,8 @@ from actcd.client import (
     Unauthenticated,
     Unavailable,
 )
-from actcd.net.dns_srv import LookupFailed, Srv
+from actcd.net.dns_query import LookupFailed
+from actcd.net.dns_srv import Srv
 from actcd.proto import lock_pb2, rpc_pb2
 from actcd.storage.bbolt.reader import BoltFile, HashCheck
 from tests.e2e.harness import Server, running, wait_for

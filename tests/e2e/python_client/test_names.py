@@ -14,6 +14,7 @@ import pytest
 from actcd.client import Client, EtcdError, Unavailable
 from actcd.client.endpoints import read_endpoint
 from actcd.net import dialing
+from actcd.net.dns_query import Unanswered
 from actcd.net.dns_srv import Srv
 from tests.e2e import releases
 from tests.e2e.grpc_proxies import GrpcProxy, TcpGateway, proxy_of
@@ -184,7 +185,7 @@ def test_a_connection_by_last_srv_records_ends_if_an_answer_lacks_them(member, m
 
     def lookup(service, _domain):
         if not ports:
-            raise socket.gaierror(socket.EAI_AGAIN, "try again")
+            raise Unanswered("SERVFAIL")
         answered.set()
         return [Srv("127.0.0.1", ports[0])] if service == "etcd-client" else []
 

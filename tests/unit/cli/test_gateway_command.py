@@ -22,7 +22,8 @@ from actcd.cli.serve.gateway import (
     run,
 )
 from actcd.config.gateway import GatewayFlags
-from actcd.net.dns_srv import LookupFailed, Srv
+from actcd.net.dns_query import LookupFailed
+from actcd.net.dns_srv import Srv
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -46,7 +46,7 @@ def test_the_last_addresses_are_used_until_the_name_is_reported_as_nonexistent(n
     for thread in lookup_threads():
         thread.join()
     trouble(names)
-    with pytest.raises(OSError, match=r"lookup a\.test: (the name server does not answer|Temporary failure)"):
+    with pytest.raises(OSError, match=r"lookup a\.test: (the name server does not answer|Name or service not known)"):
         found("a.test", timeout_s)
 
 

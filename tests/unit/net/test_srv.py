@@ -6,11 +6,11 @@ from collections import Counter
 from random import Random
 from typing import TYPE_CHECKING
 
-import dns.resolver
 import pytest
 
-from actcd.net.dns_srv import LookupFailed, Srv, SrvEndpoint, find_clients, lookup_srv, ordered, service_of
-from tests.support.dns_server import resolver_of, serving
+from actcd.net.dns_query import LookupFailed
+from actcd.net.dns_srv import Srv, SrvEndpoint, find_clients, lookup_srv, ordered, service_of
+from tests.support.dns_server import serving, use
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -18,14 +18,14 @@ if TYPE_CHECKING:
 RECORDS = {
     "_etcd-client._tcp.example.org": ["10 0 2379 b.example.org.", "0 0 2379 a.example.org."],
     "_empty._tcp.example.org": [],
-    "_none._tcp.example.org": ["0 0 0 ."],
+    "_none._tcp.example.org": ["0 0 0 .", r"0 0 1 a,b\.example.org."],
 }
 
 
 def test_records_come_from_the_name_server_best_first(monkeypatch: pytest.MonkeyPatch) -> None:
     """The dot at the end of a name in DNS is not part of the host name."""
     with serving(RECORDS) as address:
-        monkeypatch.setattr(dns.resolver, "default_resolver", resolver_of(address))
+        use(address, monkeypatch)
         assert lookup_srv("etcd-client", "example.org") == [
             Srv("a.example.org", 2379, 0, 0),
             Srv("b.example.org", 2379, 10, 0),

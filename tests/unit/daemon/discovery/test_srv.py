@@ -9,7 +9,8 @@ import structlog
 
 from actcd.config.urls import parse_urls
 from actcd.daemon.discovery.srv import LocalMember, SrvDiscoveryError, cluster_in_dns
-from actcd.net.dns_srv import LookupFailed, Srv
+from actcd.net.dns_query import LookupFailed
+from actcd.net.dns_srv import Srv
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -4,13 +4,12 @@ import socket
 import ssl
 from contextlib import suppress
 
-import dns.resolver
 import pytest
 
 from actcd.client import tls as client_tls
 from actcd.net.reverse_dns import names_in_hosts, names_of
 from actcd.net.tls.context import TlsFiles, client_context
-from tests.support.dns_server import resolver_of, serving
+from tests.support.dns_server import serving, use
 from tests.support.pki import Authority
 
 ROWS = [
@@ -83,7 +82,7 @@ def test_all_pointer_records_are_read(monkeypatch):
     records = {"7.100.51.198.in-addr.arpa": ["a.client.svc.", "a.peers.svc.", r"a\.peers.svc."]}
     monkeypatch.setattr(socket, "gethostbyaddr", lambda host: ("a.client.svc", [], [host]))
     with serving(records) as address:
-        monkeypatch.setattr(dns.resolver, "default_resolver", resolver_of(address))
+        use(address, monkeypatch)
         assert set(names_of("198.51.100.7")) == {"a.client.svc", "a.peers.svc"}
 
 

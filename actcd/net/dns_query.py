@@ -1,0 +1,90 @@
+"""Questions to the name servers of this machine, for what the C library does not offer or report.
+
+Python has no call for SRV records, and `socket.getaddrinfo` can report a failing name server as an unknown name.
+dnspython asks instead, but reads resolv.conf and searches otherwise than glibc and Go, whose rules this module adds.
+Questions block, so ask only from threads that may wait.
+"""
+
+from __future__ import annotations
+
+import re
+from io import StringIO
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:
+    from dns.resolver import Resolver
+
+RESOLV_CONF: Final = Path("/etc/resolv.conf")
+TIMEOUT_S: Final = 5
+"""The wait for one response, unless resolv.conf sets it."""
+ATTEMPTS: Final = 2
+"""How often each name server is asked."""
+
+
+class LookupFailed(Exception):
+    """The lookup returned no records; the message is for the operator."""
+
+
+class Unanswered(LookupFailed):
+    """The name server has failed or stayed silent, so the records may still exist."""
+
+
+def records(name: str, kind: str) -> list[Any]:
+    """Return the records of *kind* of the first name in the search order that has any.  Raises Unanswered.
+
+    The list is empty only if the name server has denied them for all of these names.
+    """
+    import dns.exception  # slow to import, and rarely needed
+    import dns.name
+    import dns.resolver
+
+    resolver = system_resolver()
+    limit_s = ATTEMPTS * len(resolver.nameservers) * max(resolver.timeout, 1)
+    failure: Exception | None = None
+    for full_name in _search_order(name, resolver):
+        if isinstance(failure, dns.exception.Timeout) and full_name != f"{name}.":
+            continue  # each further domain would take as long
+        try:
+            return list(resolver.resolve(full_name, kind, lifetime=limit_s))
+        except dns.resolver.NXDOMAIN, dns.resolver.NoAnswer, dns.exception.SyntaxError, dns.name.NameTooLong:
+            pass
+        except (dns.exception.DNSException, OSError) as error:
+            failure = error
+    if failure is not None:
+        raise Unanswered(f"lookup {name}: {failure}") from failure
+    return []
+
+
+def _search_order(name: str, resolver: Resolver) -> list[str]:
+    if name.endswith("."):
+        return [name]
+    longer = [f"{name}.{domain}" for domain in resolver.search or [resolver.domain] if len(domain) > 1]
+    is_complete = name.count(".") >= (1 if resolver.ndots is None else resolver.ndots)
+    return [f"{name}.", *longer] if is_complete else [*longer, f"{name}."]
+
+
+def system_resolver(timeout_s: int = TIMEOUT_S) -> Resolver:
+    """Return a resolver with the current settings of the system.  Those of Windows come from its registry."""
+    from dns.resolver import Resolver
+
+    try:
+        text = RESOLV_CONF.read_text("ascii", errors="replace")
+    except OSError:
+        text = ""
+    lines = [f"options timeout:{timeout_s}", *filter(_is_valid, re.sub("[#;].*", "", text).splitlines())]
+    if not any(re.match(r"\s*nameserver\s+\S", line) for line in lines):
+        lines.append("nameserver 127.0.0.1")
+    return Resolver(StringIO("\n".join(lines)))  # type: ignore[arg-type]  # it also reads an open file
+
+
+def _is_valid(line: str) -> bool:
+    """Whether dnspython accepts this line of resolv.conf.  It would reject the whole file."""
+    from dns.exception import DNSException
+    from dns.resolver import Resolver
+
+    try:
+        Resolver(configure=False).read_resolv_conf(StringIO(f"nameserver 127.0.0.1\n{line}"))
+    except DNSException, ValueError:
+        return False
+    return True
