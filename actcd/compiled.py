@@ -65,8 +65,8 @@ def use_compiled() -> None:
     if os.environ.get("ACTCD_PURE"):
         return
     path = library_path(ROOT)
-    if not path.exists():
-        if (ROOT.parent / PLAIN_MARK).exists():
+    if not path.exists():  # hides errors: the sources run instead
+        if (ROOT.parent / PLAIN_MARK).exists():  # hides errors: it only selects a warning
             faults.append(_PLAIN_WHEEL)
         return
     try:

@@ -26,7 +26,7 @@ def commit_of(root: Path) -> str:
 
 def _head(git: Path) -> str:
     """Read git's files, because the build of an image has no git, and git refuses the checkouts of other users."""
-    if git.is_file():  # a worktree or submodule
+    if git.is_file():  # a worktree or submodule; hides errors: the commit is then unknown
         git = git.parent / _text(git).removeprefix("gitdir: ")
     head, common = _text(git / "HEAD"), git / _text(git / "commondir")
     if not head.startswith("ref: "):
@@ -37,7 +37,7 @@ def _head(git: Path) -> str:
 
 
 def _text(path: Path) -> str:
-    return path.read_text("utf-8").strip() if path.is_file() else ""
+    return path.read_text("utf-8").strip() if path.is_file() else ""  # hides errors: the commit is then unknown
 
 
 COMMIT: Final = commit_of(Path(__file__).parent.parent)

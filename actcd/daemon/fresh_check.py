@@ -47,7 +47,8 @@ class FreshCheck:
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
-            cwd=launch.working_dir if os.path.isdir(launch.working_dir) else None,  # noqa: PTH112 - raises no errors
+            # hides errors: the process could not enter that folder either
+            cwd=launch.working_dir if os.path.isdir(launch.working_dir) else None,  # noqa: PTH112
             env=launch.environ,
             encoding="utf-8",
             errors="replace",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import stat
 from contextlib import closing
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -11,6 +12,7 @@ from actcd.config.validation import NOT_FILES
 from actcd.daemon.wiring.extension_loader import ExtensionLoadError
 from actcd.files.errors import error_text
 from actcd.files.log_file import LogFile, standard_output_at
+from actcd.files.status import exists, is_folder, is_link, kind_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -24,7 +26,7 @@ def open_required_logs(extensions: Iterable[Extension]) -> None:
     for extension in extensions:
         path = Path(extension.required_log)
         try:
-            if extension.required_log and not path.is_fifo():  # its reader would see an end
+            if extension.required_log and kind_of(path) != stat.S_IFIFO:  # its reader would see an end
                 path.parent.mkdir(parents=True, exist_ok=True)
                 with closing(LogFile(path)) as file:
                     file.write(b"")
@@ -48,24 +50,35 @@ def output_faults(config: Config) -> Iterator[str]:
 
 
 def _fault(config: Config, path: str, *, makes_folder: bool) -> str:
-    is_folder, exists = os.path.isdir, os.path.exists  # unlike the methods of Path, they raise no errors
+    try:
+        return _visible_fault(config, path, makes_folder=makes_folder)
+    except PermissionError:
+        return f"{path} cannot be written" if _is_members_user(config) else ""
+    except OSError as error:
+        return f"{path} cannot be written: {error.strerror}"
+
+
+def _is_members_user(config: Config) -> bool:
+    """check-config may run as another user or on another machine, where permissions say nothing about the member's."""
+    return os.access(config.member.data_dir, os.W_OK | os.X_OK)
+
+
+def _visible_fault(config: Config, path: str, *, makes_folder: bool) -> str:
     if "\0" in path:
         return f"{path} cannot be written"
     if is_folder(path):
         return f"{path} is a folder"
     if standard_output_at(Path(path)) is not None:
         return ""
-    if exists(path) and Path(path).is_socket():
+    if kind_of(path) == stat.S_IFSOCK:
         return f"{path} is a socket"
-    if os.path.lexists(path) and not exists(path):  # a link, whose target gets no folder
+    if is_link(path) and not exists(path):  # a link, whose target gets no folder
         path, makes_folder = os.path.realpath(path), False
-    nearest = next((each for each in (Path(path), *Path(path).parents) if os.path.lexists(each)), Path(path))
+    nearest = next((each for each in (Path(path), *Path(path).parents) if exists(each, follows_link=False)), Path(path))
     if nearest != Path(path) and not is_folder(nearest):
         return f"{nearest} is not a folder"
     if not (makes_folder or is_folder(Path(path).parent)):
         return f"the folder of {path} does not exist"
-    # check-config may run as another user or on another machine, where permissions say nothing about the member's.
-    is_members_user = is_folder(config.member.data_dir) and os.access(config.member.data_dir, os.W_OK)
-    if is_members_user and not os.access(nearest, os.W_OK):
+    if _is_members_user(config) and not os.access(nearest, os.W_OK):
         return f"{path} cannot be written"
     return ""

@@ -32,6 +32,7 @@ from actcd.daemon.process.tracing import NoTracing, start_tracing
 from actcd.daemon.tls.load import check_files, tls_files
 from actcd.daemon.wiring.token_provider import new_token_provider
 from actcd.files.filesystem import DISK
+from actcd.files.status import exists
 from actcd.inputs.files import is_stream
 from actcd.net.tls.context import TlsConfigurationError
 from actcd.services.tokens.provider import JwtKeyError
@@ -124,4 +125,4 @@ def _stays_open(config: Config, store: Path) -> bool:
     try:
         return read_live_rows(store, Bucket.AUTH.prefix).get(ENABLED_KEY) != b"\x01"
     except OSError:
-        return not (store.exists() or config.seats.members or config.clustering.initial_cluster_state == "existing")
+        return not (exists(store) or config.seats.members or config.clustering.initial_cluster_state == "existing")

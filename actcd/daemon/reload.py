@@ -31,6 +31,7 @@ from actcd.daemon.logging.logger import write_notes
 from actcd.daemon.process.system import THIS_MACHINE
 from actcd.daemon.stamps import module_files, named_files, stamps
 from actcd.daemon.wiring.extension_loader import ExtensionLoadError, are_same, find_extensions, notes_of
+from actcd.files.status import is_file
 from actcd.inputs.files import is_stream
 
 if TYPE_CHECKING:
@@ -100,7 +101,7 @@ class ConfigFile(NamedTuple):
 def followed_file(path: str, loaded: Loaded, arguments: Sequence[str]) -> ConfigFile | None:
     """Import the extensions, and return the member's files; None if none can change. Raises ExtensionLoadError."""
     config = loaded.config
-    if is_stream(path) or not (Path(path).is_file() if path else config.seats.members or named_files(config)):
+    if is_stream(path) or not (is_file(Path(path)) if path else config.seats.members or named_files(config)):
         return None  # a stream can be read only once, and not by the checker's process
     working_dir = THIS_MACHINE.working_dir()  # an extension may change it
     machine = THIS_MACHINE._replace(host_name=lambda: config.member.name, working_dir=lambda: working_dir)

@@ -65,4 +65,5 @@ def _stamp(path: str) -> object:
 
 def _log_stamp(path: str) -> bool:
     """Return whether the log can be opened again. Its size and its rotation do not matter."""
+    # hides errors: the result is only compared with the previous one
     return "\0" not in path and os.access(path if os.path.isfile(path) else os.path.split(path)[0] or ".", os.W_OK)  # noqa: PTH113

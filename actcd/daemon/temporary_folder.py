@@ -19,6 +19,7 @@ from secrets import token_hex
 from typing import Final
 
 from actcd.files import withheld
+from actcd.files.status import exists, files_in
 
 _LOCKS: Final = f"actcd-{'[0-9a-f]' * 16}.lock"
 
@@ -38,7 +39,7 @@ class TemporaryFolder:
             return
         self._process_id = os.getpid()
         with suppress(OSError):
-            for lock in self.path.parent.glob(_LOCKS):
+            for lock in files_in(self.path.parent, _LOCKS):
                 _remove_if_abandoned(lock)
             descriptor = os.open(self.path.with_suffix(".lock"), os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o600)
             self._descriptor = withheld.withhold(descriptor)
@@ -71,5 +72,5 @@ def _remove_if_abandoned(lock: Path) -> None:
 def _remove(folder: Path) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     with suppress(OSError):
-        if not folder.exists():  # else the next program tries again
+        if not exists(folder):  # else the next program tries again
             folder.with_suffix(".lock").unlink()

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import errno
 import fcntl
-import fnmatch
 import os
 import struct
 import sys
@@ -21,6 +20,7 @@ from actcd.files.datasync import datasync, sync_path
 from actcd.files.errors import DISK_FULL_ERRNOS, FileLocked, add_name, naming
 from actcd.files.piecewise_delete import delete_in_pieces
 from actcd.files.preallocation import preallocate
+from actcd.files.status import exists, is_folder
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -140,23 +140,6 @@ def free_bytes(folder: Path) -> int:
     disk_bytes = found.f_bavail * found.f_frsize
     quota_bytes = btrfs_quota.left_bytes(found)
     return disk_bytes if quota_bytes is None else min(disk_bytes, quota_bytes)
-
-
-def files_in(folder: Path, pattern: str) -> list[Path]:
-    """Return the matching entries of *folder*, sorted; none if it is missing. Path.glob() would hide other errors."""
-    try:
-        return sorted(folder / name for name in fnmatch.filter(os.listdir(folder), pattern))  # noqa: PTH208
-    except FileNotFoundError, NotADirectoryError:
-        return []
-
-
-def exists(path: Path) -> bool:
-    """Return whether *path* exists. Path.exists() returns False for a failing disk."""
-    try:
-        path.stat()
-    except FileNotFoundError, NotADirectoryError:
-        return False
-    return True
 
 
 class PosixFile(File):
@@ -283,7 +266,7 @@ class PosixFileSystem(FileSystem):
     @override
     def make_folder(self, folder: Path) -> None:
         missing = []
-        while not folder.is_dir():
+        while not is_folder(folder):
             missing.append(folder)
             folder = folder.parent
         for path in reversed(missing):

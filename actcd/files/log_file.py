@@ -15,6 +15,7 @@ from io import FileIO
 from typing import TYPE_CHECKING, Final
 
 from actcd.files.errors import naming
+from actcd.files.status import is_link
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -107,7 +108,7 @@ def standard_output_at(path: Path) -> int | None:
     """Return the descriptor of standard output or standard error if *path* is a link to it, such as /dev/stdout."""
     for descriptor in _STANDARD_OUTPUTS:
         with suppress(OSError):
-            if path.is_symlink() and os.path.samestat(path.stat(), os.fstat(descriptor)):
+            if is_link(path) and os.path.samestat(path.stat(), os.fstat(descriptor)):
                 return descriptor
     return None
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actcd.files.datasync import sync_folder_if_possible
+from actcd.files.status import is_folder
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -20,7 +21,7 @@ if TYPE_CHECKING:
 
 def nearest_existing(path: Path) -> Path:
     """Return *path*, or else the nearest folder above it that this user can see."""
-    return next(filter(os.path.exists, (path, *path.absolute().parents)))
+    return next(filter(os.path.exists, (path, *path.absolute().parents)))  # hides errors: as documented
 
 
 def model_for(path: Path) -> Path | None:
@@ -78,7 +79,7 @@ def _groups_of(user_id: int) -> list[int]:
 
 def make_folder(folder: Path, model: Path | None, mode: int = 0o700) -> None:
     """Create *folder* with *mode*, and its missing parents, durably and as the owner of *model*."""
-    if not folder.is_dir():
+    if not is_folder(folder):
         make_folder(folder.parent, model, 0o777)
         with as_owner(model, folder.parent) as parent:
             (parent / folder.name).mkdir(mode, exist_ok=True)

@@ -9,6 +9,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, BinaryIO, Final
 
 from actcd.files.datasync import sync_folder_if_possible
+from actcd.files.status import exists
 from actcd.files.streams import new_file
 
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ def rename_to_new(part: Path, path: Path) -> None:
     try:
         os.link(part, path)
     except OSError:  # many SMB and FUSE mounts have no hard links
-        if path.exists() or path.is_symlink():
+        if exists(path, follows_link=False):
             raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), str(path)) from None
         part.rename(path)
 

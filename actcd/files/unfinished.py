@@ -19,6 +19,8 @@ import zlib
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
+from actcd.files.status import exists, is_folder
+
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
@@ -44,7 +46,7 @@ class Unfinished:
             except OSError as error:
                 raise OSError(error.errno, error.strerror, str(folder)) from error
             _lock(self._descriptor, waits=True)
-            if os.path.lexists(_lock_of(self.path)):  # another process may have removed it before it was locked
+            if exists(_lock_of(self.path)):  # another process may have removed it before it was locked
                 return
             os.close(self._descriptor)
 
@@ -130,7 +132,7 @@ def _is_old(path: Path) -> bool:
 
 def _remove(path: Path) -> None:
     with suppress(OSError):
-        if path.is_dir():
+        if is_folder(path):
             shutil.rmtree(path)
         else:
             path.unlink(missing_ok=True)

@@ -5,6 +5,7 @@ Almost any text is a valid relative path, so a URL or a variable would become a 
 
 from __future__ import annotations
 
+import errno
 import os
 import re
 from typing import Final
@@ -110,7 +111,7 @@ def working_folder() -> str:
         folder = os.getcwd()
     except OSError:
         return ""
-    return folder if os.path.isdir(folder) else ""
+    return folder if os.path.isdir(folder) else ""  # hides errors: each makes it unusable
 
 
 def _has_home(text: str) -> bool:
@@ -133,6 +134,8 @@ def exists(path: str) -> bool:
         os.lstat(path)
     except PermissionError:
         return bool(os.path.dirname(path)) and exists(os.path.dirname(path))
-    except OSError, ValueError:
+    except OSError as error:
+        return error.errno not in {errno.ENOENT, errno.ENOTDIR, errno.ENAMETOOLONG}
+    except ValueError:
         return False
     return True

@@ -11,6 +11,7 @@ from time import monotonic
 from typing import TYPE_CHECKING, Final
 
 from actcd.files.piecewise_delete import delete_in_pieces
+from actcd.files.status import files_in
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -33,7 +34,7 @@ class Bookkeeping:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self._paths = [*directory.glob("MANIFEST-*"), directory / "LOG"]
+        self._paths = [*files_in(directory, "MANIFEST-*"), directory / "LOG"]
         # A new MANIFEST lists two keys of each table, and keys may be large.
         self._size_bytes_max = 2 * sum(map(_size_bytes, self._paths)) + GROWTH_BYTES_MAX
         self._next_attempt_s = 0.0

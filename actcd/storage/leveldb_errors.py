@@ -62,7 +62,7 @@ def _failed(cause: OSError) -> StorageError:
 
 def _damaged_table(directory: Path) -> Path | None:
     """Search the tables in the MANIFEST. LevelDB may still be writing others, and deleting merged ones."""
-    for manifest in directory.glob("MANIFEST-*"):
+    for manifest in directory.glob("MANIFEST-*"):  # hides errors: the caller is reporting one
         with suppress(LookupError):
             for number in live_files(manifest)[1].table_sizes:
                 with suppress(FileNotFoundError):

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, BinaryIO, Final
 import google_crc32c
 
 from actcd.core.wire.varint import read_varint, varint
-from actcd.files.filesystem import files_in
+from actcd.files.status import files_in
 from actcd.files.streams import open_file
 
 if TYPE_CHECKING:

@@ -25,8 +25,8 @@ from typing import TYPE_CHECKING, BinaryIO, Final, NamedTuple
 
 from actcd.files.datasync import full_sync, sync_path
 from actcd.files.errors import naming
-from actcd.files.filesystem import exists, files_in
 from actcd.files.replace import replacing
+from actcd.files.status import exists, files_in
 from actcd.files.streams import read_file
 from actcd.storage.leveldb_files import BATCH_HEADER, LiveFiles, as_log, intact_records, live_files, logs_in
 from actcd.storage.schema import DamagedStore, StorageError

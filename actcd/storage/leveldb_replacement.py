@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from actcd.files.datasync import sync_path
 from actcd.files.errors import naming
-from actcd.files.filesystem import files_in
+from actcd.files.status import files_in
 from actcd.files.streams import read_file
 from actcd.storage.hard_links import FOLDER_NAME
 from actcd.storage.leveldb_files import logs_in, manifest_of, named_tables

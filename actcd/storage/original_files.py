@@ -14,7 +14,7 @@ from io import BytesIO
 from typing import TYPE_CHECKING, Final
 
 from actcd.files.datasync import sync_path
-from actcd.files.filesystem import exists, files_in
+from actcd.files.status import exists, files_in, is_folder
 from actcd.files.streams import open_file, read_file
 from actcd.storage.hard_links import FOLDER_NAME
 from actcd.storage.leveldb_repair import replace_file
@@ -73,17 +73,17 @@ class OriginalFiles:
             shutil.rmtree(directory)
             return
         for name in self._tables:
-            if not (directory / name).exists():
+            if not exists(directory / name):
                 os.link(self._links / name, directory / name)
         for path, file in self._manifests.items():
-            if not path.exists() or not os.path.samestat(path.stat(), os.fstat(file.fileno())):
+            if not exists(path) or not os.path.samestat(path.stat(), os.fstat(file.fileno())):
                 replace_file(path, file)
         for name in sorted(self._contents, key=lambda name: name == _CURRENT):  # CURRENT switches to all others
             path, content = directory / name, self._contents[name]
-            if not path.exists() or read_file(path) != content:
+            if not exists(path) or read_file(path) != content:
                 replace_file(path, BytesIO(content))
         for name in self._names_now() - self._names:
-            if (directory / name).is_dir():
+            if is_folder(directory / name):
                 (directory / name).rmdir()
             else:
                 (directory / name).unlink()

@@ -8,6 +8,7 @@ from collections import deque
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
+from actcd.files.status import exists
 from actcd.testing.extensions import is_failure, pass_to_logging
 
 if TYPE_CHECKING:
@@ -75,7 +76,7 @@ class LogFile:
         return list(filter(is_failure, self._lines()))
 
     def _lines(self) -> list[bytes]:
-        return self.path.read_bytes().splitlines() if self.path.exists() else []
+        return self.path.read_bytes().splitlines() if exists(self.path) else []
 
 
 def _readable(lines: Iterable[bytes]) -> list[str]:

@@ -7,6 +7,7 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.files.status import is_file
 from actcd.inputs.files import DATA_BYTES_MAX, read_bytes
 
 if TYPE_CHECKING:
@@ -40,7 +41,7 @@ def read_option_file(path: str | Path) -> bytes:
         content = read_bytes(path, DATA_BYTES_MAX)
     except OSError as error:
         raise ValueError(f"cannot read {path}: {error.strerror}") from None
-    if (recorded := _recorded.get()) is not None and Path(path).is_file():  # a pipe can be read only once
+    if (recorded := _recorded.get()) is not None and is_file(Path(path)):  # a pipe can be read only once
         recorded.files.setdefault(Path(path), content)
     return content
 

@@ -46,6 +46,7 @@ from actcd.daemon.process.rlimit import raise_limit_fully
 from actcd.files.errors import FileLocked
 from actcd.files.filesystem import PosixFileSystem
 from actcd.files.replace import put_in_place, rename_to_new
+from actcd.files.status import exists, is_folder
 from actcd.files.unfinished import unfinished_folder
 from actcd.inputs.kinds import Input
 from actcd.storage.bbolt.pages import BoltError
@@ -91,9 +92,9 @@ def _restore(given: Invocation) -> None:
 def _to_file(given: Invocation, url: str, path: Path, progress: ProgressLine) -> None:
     if str(path) == "-":
         raise RestoreError("--snapshot-file cannot write to standard output: name a file")
-    if path.exists():
+    if exists(path):
         raise RestoreError(f"{path} exists: choose another name, or remove it")
-    if not path.parent.is_dir():
+    if not is_folder(path.parent):
         raise RestoreError(f"the folder {path.parent} does not exist")
     with unfinished_folder(path.parent) as folder:
         plan = _prepared(given, opened(url, given), folder, path, progress)

@@ -30,6 +30,7 @@ from actcd.client.errors import EtcdError
 from actcd.config.schema import Logging
 from actcd.core.sizes import human_size
 from actcd.daemon.logging.logger import make_logger
+from actcd.files.status import is_folder
 from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ _URL = Word("URL", "The archive: a folder, s3://BUCKET/PREFIX, gs:// or az://", 
 def _options(given: Invocation) -> Options:
     if given[EVERY] <= 0 or given[BASE_EVERY] <= 0:
         raise CommandError("--every and --base-every must be longer than 0")
-    if given[WORK_DIR] and not Path(given[WORK_DIR]).is_dir():
+    if given[WORK_DIR] and not is_folder(Path(given[WORK_DIR])):
         raise CommandError(f"--work-dir {given[WORK_DIR]} is not a folder")
     policy = Policy(*(given[each] for each in KEEP_FLAGS))
     if policy != Policy() and not given[PRUNE]:

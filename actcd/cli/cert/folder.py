@@ -11,9 +11,9 @@ from actcd.cli.cert.authority import Authority, browser_file, holder_of, is_pair
 from actcd.cli.tools.offline import NotUsable
 from actcd.daemon.tls.x509 import validity_of
 from actcd.files.datasync import sync_folder_if_possible
-from actcd.files.filesystem import exists
 from actcd.files.owners import as_owner, make_folder, model_for
 from actcd.files.replace import rename_to_new, replacing
+from actcd.files.status import exists, files_in
 from actcd.files.streams import read_file
 from actcd.files.unfinished import PART, Unfinished, tidy
 
@@ -45,13 +45,11 @@ class Folder:
         self._renews = renews
         self._path = path
         certificate, key = path / "ca.pem", path / "ca.key"
-        with suppress(FileNotFoundError):
-            key.lstat()  # raises PermissionError: the folder of another user would look empty
-        is_new = not any(map(os.path.lexists, (certificate, key, *path.glob("*/member.pem"))))
+        is_new = not any(exists(each, follows_link=False) for each in (key, certificate, *_of_members(path)))
         if is_new and renews:
             raise NotUsable(f"{path} has no CA. To renew, give the folder of the cluster's CA with --dir")
-        for folder in (path, *path.glob("*/")):  # a repetition may have nothing to write there
-            tidy(folder)
+        for folder in (path, *path.glob("*/")):  # hides errors: the next run tidies again
+            tidy(folder)  # a repetition may have nothing to write there
         pending = path / f"ca.pem{PART}"  # marks a key whose certificate is not lost, but still to be made
         if is_new:
             make_folder(path, model_for(path))
@@ -62,7 +60,7 @@ class Folder:
                 _write(certificate, new_authority(read_file(key)), _PUBLIC, path)
             pending.unlink(missing_ok=True)
             sync_folder_if_possible(path)
-        for missing in (each for each in (key, certificate) if not each.exists()):
+        for missing in (each for each in (key, certificate) if not exists(each)):
             raise NotUsable(f"{missing} is missing. Put it back, or give another --dir for a new CA")
         with _content_of(certificate, key):
             self.authority = Authority(read_file(certificate), read_file(key))
@@ -72,13 +70,13 @@ class Folder:
 
     def shared_hosts(self) -> Iterator[str]:
         """Yield the hosts that members have besides their own, so that renewed and new certificates get them, too."""
-        for certificate in sorted(self._path.glob("*/member.pem")):
+        for certificate in _of_members(self._path):
             with _content_of(certificate):
                 yield from holder_of(read_file(certificate)).hosts[1:]
 
     def users(self) -> list[str]:
         """Return the names of the users that have a certificate here."""
-        return sorted(it.name.removesuffix(".pem") for it in self._path.glob("users/*.pem"))
+        return sorted(it.name.removesuffix(".pem") for it in files_in(self._path / "users", "*.pem"))
 
     def provide(self, stem: str, holder: Holder, days: int) -> Files:
         """Sign STEM.pem for *holder*, unless it is valid already.
@@ -88,11 +86,11 @@ class Folder:
         certificate, key = self._path / f"{stem}.pem", self._path / f"{stem}.key"
         # A user's key gets the owner of the CA's key. That owner can issue any certificate anyway.
         model = model_for(key.parent) if holder.hosts else self.own.key
-        if not key.exists():
+        if not exists(key):
             _write(key, new_key(), _PRIVATE, model)
         with _content_of(certificate, key):
             private, state = read_file(key), "new"
-            if certificate.exists():
+            if exists(certificate):
                 old = read_file(certificate)
                 if not self.authority.has_signed(old):
                     raise NotUsable(f"{certificate} is not signed by {self.own.certificate}. Move it away, and repeat")
@@ -110,7 +108,7 @@ class Folder:
     def provide_for_browser(self, user: Files) -> Path:
         """Keep a file beside a user's certificate that browsers import, and return its path."""
         path = user.certificate.with_suffix(".p12")
-        if user.state != "unchanged" or not path.exists():
+        if user.state != "unchanged" or not exists(path):
             content = browser_file(read_file(user.certificate), read_file(user.key))
             _write(path, content, _PRIVATE, self.own.key, replaces=True)
         return path
@@ -122,6 +120,15 @@ def _content_of(*files: Path) -> Iterator[None]:
         yield
     except ValueError as error:
         raise NotUsable(f"cannot use {' with '.join(map(str, files))}: {error}") from error
+
+
+def _of_members(path: Path) -> list[Path]:
+    """Return the members' certificates in *path*, except those in folders of other users, such as lost+found."""
+    found = []
+    for folder in files_in(path, "*"):
+        with suppress(PermissionError):
+            found += files_in(folder, "member.pem")
+    return found
 
 
 def _write(path: Path, content: bytes, mode: int, model: Path | None, *, replaces: bool = False) -> None:

@@ -75,7 +75,7 @@ def _du(given: Invocation) -> None:
 
 
 def _is_path(text: str) -> bool:
-    return os.path.exists(text)  # noqa: PTH110 - False for the empty text, and for names that are too long
+    return os.path.exists(text)  # noqa: PTH110 - hides errors: any text may be a prefix
 
 
 def _as_json(counted: Counted) -> dict[str, object]:

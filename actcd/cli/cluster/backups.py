@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -22,6 +21,7 @@ from actcd.daemon.bootstrap.founding import find_predecessor
 from actcd.daemon.seats.elsewhere import runs_elsewhere
 from actcd.daemon.seats.folder import SeatFolder
 from actcd.daemon.wiring.extension_loader import ExtensionLoadError, find_extensions
+from actcd.files.status import exists, files_in, is_file, is_folder
 from actcd.inputs.paths import read_path, tilde_fault
 
 if TYPE_CHECKING:
@@ -85,17 +85,20 @@ def read_backup(given: Invocation, config: Config, seated: Predecessor, folder: 
                 warnings.append(f"This command ignores the extension {entry.actor}: {str(error).partition('): ')[2]}.")
         return find_predecessor(extensions, cluster_ids, lambda: False, lambda error: warnings.append(f"{error}."))
 
-    is_data_dir = bool(source) and (path / "member").is_dir()
-    if (is_data_dir or path.is_file()) and (flags := [option.name for option in STATE_FLAGS if given[option]]):
+    is_local = "://" not in source  # a bucket needs no permission for the working directory
+    is_data_dir = is_local and bool(source) and is_folder(path / "member")
+    is_snapshot = is_local and is_file(path)
+    if (is_data_dir or is_snapshot) and (flags := [option.name for option in STATE_FLAGS if given[option]]):
         raise BadArguments(f"--{flags[0]} needs an archive, and {source} has only one state")
     if is_data_dir:
         data = SeatFolder(path, config.member.wal_dir if path.samefile(config.member.data_dir) else "")
         warnings += shortcomings(saved := save_stopped(data, snapshot, config), data)
         cluster = unless_running(own := configured())
         check_source("the data", saved.cluster_id, own)
-        text = f"the data in {path.absolute()} (cluster {saved.cluster_id:x}, {_last_written(*data.wal.glob('*.wal'))})"
+        written = _last_written(*files_in(data.wal, "*.wal"))
+        text = f"the data in {path.absolute()} (cluster {saved.cluster_id:x}, {written})"
         return Backup(snapshot, text, cluster=cluster, warnings=tuple(warnings))
-    if path.is_file():
+    if is_snapshot:
         _check_named_cluster(given, 0)
         text = f"the snapshot {path.absolute()} (cluster not recorded, {_last_written(path)})"
         return Backup(path, text, given[_SKIP_HASH], unless_running(configured()), tuple(warnings))
@@ -136,9 +139,9 @@ def _last_written(*files: Path) -> str:
 
 def check_archive_folder(path: Path) -> None:
     """Raise NotUsable if *path* is no folder, or is one level above or below a backup."""
-    if not path.is_dir():
+    if not is_folder(path):
         raise NotUsable(f'"{path}" is neither a snapshot file, nor a data directory, nor the folder of an archive')
-    if _is_backup(path) or any(path.glob("[0-9]" * 4)):  # timelines can be read without the identity
+    if _is_backup(path) or files_in(path, "[0-9]" * 4):  # timelines can be read without the identity
         return
     if near := [f"\n  {each}" for each in sorted(path.iterdir()) if _is_backup(each)]:
         raise NotUsable(f"{path} contains no archive. Choose one of the backups in it:{''.join(near)}")
@@ -148,4 +151,7 @@ def check_archive_folder(path: Path) -> None:
 
 def _is_backup(path: Path) -> bool:
     """Return whether *path* is a data directory or an archive; False if it cannot be read, like lost+found."""
-    return any(os.access(path / name, os.F_OK) for name in ("member", catalog.IDENTITY))
+    try:
+        return any(exists(path / name) for name in ("member", catalog.IDENTITY))
+    except PermissionError:
+        return False

@@ -19,8 +19,9 @@ from actcd.daemon.bootstrap.datadir import DIRECTORY_MODE, RESTORE_WORK, has_unf
 from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.restored_revision import RESTORED_REVISION
 from actcd.files.datasync import sync_path
-from actcd.files.filesystem import DISK, exists, files_in
+from actcd.files.filesystem import DISK
 from actcd.files.owners import model_for
+from actcd.files.status import exists, files_in, is_folder, is_link
 from actcd.files.unfinished import Unfinished, is_unfinished_name, remove_if_abandoned
 from actcd.wal.errors import WalCorrupt
 from actcd.wal.log import VOLUME_NAMES, segment_content
@@ -107,7 +108,7 @@ class NewDirectory(NamedTuple):
             path.unlink(missing_ok=True)
 
     def _expect_empty(self) -> None:
-        remains = self._own_files() if self.data_dir.is_dir() and has_unfinished_restore(self.data_dir) else []
+        remains = self._own_files() if is_folder(self.data_dir) and has_unfinished_restore(self.data_dir) else []
         for flag, folder in (("data-dir", self.data_dir), ("wal-dir", self.wal_dir)):
             if (found := self._obstacle(folder, {each.resolve() for each in remains})) is not None:
                 raise RestoreError(f"{flag} {folder} is not empty: choose another one, or move {found} away")
@@ -118,7 +119,7 @@ class NewDirectory(NamedTuple):
         A volume may contain its file system's own entries and the mount point of the log. The data directory may also
         contain the snapshot, outside the member's folder.
         """
-        if not folder.is_dir():
+        if not is_folder(folder):
             return folder if exists(folder) else None
         for entry in sorted(folder.iterdir()):
             real = entry.resolve()
@@ -128,7 +129,7 @@ class NewDirectory(NamedTuple):
             if has_snapshot and folder == self.data_dir and entry.name != "member":
                 continue
             is_needed = any(each.resolve().is_relative_to(real) for each in (self.wal_dir, self.snap))
-            if (found := self._obstacle(entry, remains) if is_needed and not entry.is_symlink() else entry) is not None:
+            if (found := self._obstacle(entry, remains) if is_needed and not is_link(entry) else entry) is not None:
                 return entry if entry == self.snap.parent else found  # a member's files belong together
         return None
 

@@ -15,6 +15,7 @@ from actcd.cli.client.errors import CommandError
 from actcd.cli.image.snapshot_folder import located
 from actcd.files.datasync import full_sync
 from actcd.files.replace import expect_replaceable
+from actcd.files.status import exists, is_link, is_pipe_or_device
 from actcd.files.streams import open_file
 from actcd.files.unfinished import unfinished_folder
 
@@ -74,11 +75,11 @@ def _open_stream(name: str) -> int | None:
     if name == _STANDARD_OUTPUT:
         return os.dup(sys.stdout.fileno())
     path = Path(name)
-    if not path.exists():
+    if not exists(path):
         return None
     if (inherited := _descriptor_named(path)) is not None:
         return os.dup(inherited)  # opening it again would fail for a socket, and lose the position in a file
-    if path.is_fifo() or path.is_char_device():
+    if is_pipe_or_device(path):
         return os.open(path, os.O_WRONLY | os.O_NOCTTY)
     return None
 
@@ -86,7 +87,7 @@ def _open_stream(name: str) -> int | None:
 def _descriptor_named(path: Path) -> int | None:
     """Return the descriptor that an existing *path* stands for, such as 1 for /dev/stdout."""
     while path.parent.resolve() != _DESCRIPTORS.resolve():
-        if not path.is_symlink():
+        if not is_link(path):
             return None
         path = path.parent / path.readlink()
     return int(path.name) if path.name.isdigit() else None

@@ -10,6 +10,8 @@ import os
 from pathlib import Path
 from typing import Final
 
+from actcd.files.status import exists
+
 _FOLDERS: Final = ("/tmp", "/var/lib/actcd")  # noqa: S108 - the container's own. The volume serves a read-only root
 
 
@@ -18,5 +20,6 @@ def located(name: str, *, is_new: bool = False) -> str:
     if not os.environ.get("ACTCD_IMAGE") or "/" in name.removeprefix("./") or Path.cwd() != Path("/"):
         return name
     paths = [name, *(str(Path(folder, name)) for folder in _FOLDERS)]
+    # hides errors: the usual folders may belong to other users
     usable = (path for path in paths if (os.access(Path(path).parent, os.W_OK) if is_new else os.access(path, os.F_OK)))
-    return name if Path(name).exists() else next(usable, name)
+    return name if exists(name) else next(usable, name)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.config.bitnami import is_yes
 from actcd.daemon.bootstrap.datadir import ETCD_ORIGINAL, DataDirectoryError
 from actcd.files.owners import nearest_existing
+from actcd.files.status import is_folder
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -34,7 +35,7 @@ def prepare(config: Config, container: Container) -> None:
         )
     for path in (*(data_dir / "member" / name for name in ("snap", "db", "lock")), wal_dir):
         _check_writable(path)
-    if not container.exists(f"{data_dir}/member/snap/db"):
+    if not os.access(data_dir / "member/snap/db", os.F_OK):  # hides errors: the start reports them
         return
     if not is_yes(container.environ.get(CONVERT, "")):
         raise DataDirectoryError(
@@ -59,7 +60,7 @@ def check_readable(files: Iterable[str]) -> None:
     """Raise DataDirectoryError if only another user can read one of *files*.  Empty names are skipped."""
     for wanted in map(Path, filter(None, files)):
         path = nearest_existing(wanted)
-        if not os.access(path, os.X_OK if path.is_dir() else os.R_OK):
+        if not os.access(path, os.X_OK if is_folder(path) else os.R_OK):
             _advise_owner(path, f"cannot read {'it' if path == wanted else wanted}")
 
 

@@ -12,7 +12,7 @@ from actcd.daemon.bootstrap.history_id import HISTORY_ID
 from actcd.daemon.bootstrap.restored_revision import RESTORED_REVISION
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.files.datasync import sync_path
-from actcd.files.filesystem import exists, files_in
+from actcd.files.status import exists, files_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.config.compaction import parse_auto_compaction
 from actcd.daemon.bootstrap.restored_revision import restored_revision
 from actcd.files.datasync import sync_path
-from actcd.files.filesystem import exists
+from actcd.files.status import exists
 
 if TYPE_CHECKING:
     from actcd.config.schema import Config

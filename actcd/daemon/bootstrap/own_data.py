@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import fcntl
-import os
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -11,6 +11,8 @@ from actcd.config.urls import parse_url
 from actcd.core.membership.member import MalformedMember, member_from_json
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.daemon.bootstrap.datadir import DataDirectoryError
+from actcd.files.errors import error_text
+from actcd.files.status import files_in, is_file, is_folder
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.live_rows import read_live_rows
 
@@ -24,9 +26,16 @@ _ETCDS_STORE: Final = "member/snap/db"
 
 def expect_own_data(loaded: Loaded) -> None:
     """Raise DataDirectoryError if the data directory has no member, and another one may have been meant."""
+    try:
+        _expect_own_data(loaded)
+    except OSError as error:
+        raise DataDirectoryError(f"cannot read the data directory: {error_text(error)}") from error
+
+
+def _expect_own_data(loaded: Loaded) -> None:
     config, choice = loaded.config, loaded.data_dir_choice
     data_dir = Path(config.member.data_dir)
-    if _has_member(data_dir):
+    if is_folder(data_dir / "member"):
         return
     if choice.objection:
         raise DataDirectoryError(f"there is no data in {data_dir}, and {choice.objection}")
@@ -36,7 +45,10 @@ def expect_own_data(loaded: Loaded) -> None:
                 f"there is no data in {data_dir}, but {folder} has a member's, and {key}, which names it, is ignored: "
                 f"set data-dir to that folder, or remove {key}"
             )
-    for other in sorted(data_dir.parent.glob("*.etcd")) if choice.is_default else ():
+    others = []
+    with suppress(PermissionError):
+        others = files_in(data_dir.parent, "*.etcd") if choice.is_default else []
+    for other in others:
         if _has_member(other) and _may_be_own(other, config) and not _is_in_use_by_another(other, config):
             raise DataDirectoryError(
                 f"there is no data in {data_dir}, but {other} may have this member's, from before a change of its "
@@ -45,7 +57,11 @@ def expect_own_data(loaded: Loaded) -> None:
 
 
 def _has_member(data_dir: Path) -> bool:
-    return os.path.isdir(data_dir / "member")  # noqa: PTH112 - which raises no errors
+    """Whether *data_dir* has a member.  One that only another user can read is not ours."""
+    try:
+        return is_folder(data_dir / "member")
+    except PermissionError:
+        return False
 
 
 def _may_be_own(data_dir: Path, config: Config) -> bool:
@@ -85,7 +101,7 @@ def _peer_urls(data_dir: Path) -> list[Url] | None:
 
 
 def _member_rows(data_dir: Path) -> list[bytes]:
-    if not (data_dir / _ETCDS_STORE).is_file():
+    if not is_file(data_dir / _ETCDS_STORE):
         return [*read_live_rows(data_dir / "member" / "db", Bucket.MEMBERS.prefix).values()]
     from actcd.storage.bbolt.reader import BoltFile, HashCheck  # only needed beside etcd
 

@@ -189,7 +189,7 @@ SECTIONS: Final = {
         Event("warn", "compiled-modules-unusable", "compiled modules cannot be loaded", "error", "actcd runs as plain Python, which is [slower](benchmark.md#plain-python); install it again, or run `make pure` and `make run`"),
         Event("warn", "host-unresolved", "failed to resolve URL Host", "host, error", "the first start needs this name, and waits up to 30 seconds for it"),
         Event("warn", "tls-certificate-unusable", "a TLS file has a certificate that handshakes reject", "path, reason", "the member's own certificate breaks [a rule](security.md#which-certificates-are-accepted), or a trusted one is skipped. The member starts nevertheless"),
-        Event("warn", "tls-file-missing", "a TLS file is missing, but no URL needs it", "tls, path", "all URLs of this side, `client` or `peer`, are without TLS"),
+        Event("warn", "tls-file-missing", "a TLS file is missing or inaccessible, but no URL needs it", "tls, path", "all URLs of this side, `client` or `peer`, are without TLS"),
         Event("warn", "open-files-low", "the limit of open files is low, so few clients can connect", "limit", "`ulimit -n`, or LimitNOFILE in the unit"),
         Event("fatal", "start-refused", "cannot start", "error", "the reason and the remedy; exit code 1"),
         Event("warn", "store-replayed", "the store has lost writes; applying them again from the write-ahead log", "first_index, last_index", "LevelDB's log was [deleted or damaged](../failures.md#a-failing-disk). No write is lost"),

@@ -22,7 +22,8 @@ from actcd.core.types import Index, MemberId
 from actcd.daemon.bootstrap.errors import InconsistentData
 from actcd.daemon.bootstrap.first_log import first_entries, membership_changes, write_log
 from actcd.daemon.seats.folder import Ids
-from actcd.files.filesystem import PosixFileSystem, exists, files_in
+from actcd.files.filesystem import PosixFileSystem
+from actcd.files.status import exists, files_in
 from actcd.proto.rpc_pb2 import AlarmMember, AlarmType
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_errors import store_errors

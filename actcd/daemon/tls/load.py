@@ -47,7 +47,7 @@ def load_member_tls(config: Config, logger: structlog.stdlib.BoundLogger, model:
     if peers.self_signed:
         peer_files = _with_made(config, peer_files, "peer", member.listen_peer_urls, logger, model)
     for side, path in unused_missing_files(config).items():
-        logger.warning("a TLS file is missing, but no URL needs it", tls=side, path=str(path))
+        logger.warning("a TLS file is missing or inaccessible, but no URL needs it", tls=side, path=str(path))
     tls = _load(config, client_files, peer_files, logger)
     for flaw in certificate_flaws(config):
         logger.warning("a TLS file has a certificate that handshakes reject", path=str(flaw.path), reason=flaw.reason)
@@ -99,7 +99,7 @@ def unused_missing_files(config: Config) -> dict[str, Path]:
     for name, side, urls in (("client", clients_side(config), client_urls), ("peer", peers_side(config), peer_urls)):
         if not any(url.secure for url in urls):
             for path in tls_files(config, side):
-                if isinstance(path, Path) and not os.path.exists(path):  # noqa: PTH110 - which raises no errors
+                if isinstance(path, Path) and not os.path.exists(path):  # noqa: PTH110 - hides errors: no URL needs it
                     missing.setdefault(name, path)
     return missing
 

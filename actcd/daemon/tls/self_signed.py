@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from actcd.files.owners import as_owner, make_folder
 from actcd.files.replace import replacing
+from actcd.files.status import exists
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -37,7 +38,7 @@ def self_signed(
 
     certificate, key = folder / "cert.pem", folder / "key.pem"
     try:
-        if certificate.exists() and key.exists():
+        if exists(certificate) and exists(key):
             _check(certificate, logger)
             return certificate, key
         for directory in (folder.parent, folder):

@@ -30,7 +30,7 @@ class PrivateAddress:
         self._kept = ExitStack()
         """The folder, or else the descriptor that leads to the socket."""
         try:
-            if DESCRIPTORS.is_dir():
+            if DESCRIPTORS.is_dir():  # hides errors: each makes it unusable
                 self._path = self._bind_hidden(parent, bind)
             else:
                 self._path = _bind_in(self._kept.enter_context(unfinished_folder(parent)), bind, parent)

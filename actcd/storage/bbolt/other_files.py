@@ -5,6 +5,8 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
+from actcd.files.status import is_folder, is_pipe_or_device
+
 if TYPE_CHECKING:
     from pathlib import Path
 
@@ -21,9 +23,9 @@ _TAR_MARK_AT: Final = 257
 def other_kind_of_file(path: Path) -> str:
     """Return what *path* is, and what to do; empty if it may be a database."""
     with suppress(OSError):
-        if path.is_dir():
+        if is_folder(path):
             return "it is a folder; name the file"
-        if path.is_fifo() or path.is_char_device():
+        if is_pipe_or_device(path):
             return "it is a pipe or a device, but a snapshot is read several times; save it as a file first"
         with path.open("rb") as file:
             start = file.read(512)

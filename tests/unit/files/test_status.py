@@ -1,0 +1,79 @@
+"""Only a missing path counts as missing.  A link to itself stands for a failing disk, also for root."""
+
+import errno
+import os
+from types import SimpleNamespace
+
+import pytest
+
+from actcd.cli.tools.offline import locate_store
+from actcd.daemon.bootstrap.datadir import DataDirectoryError
+from actcd.daemon.bootstrap.own_data import expect_own_data
+from actcd.daemon.process import system
+from actcd.daemon.seats.folder import ASIDE, SeatFolder
+from actcd.files import status
+from actcd.inputs import paths
+from actcd.storage.original_files import OriginalFiles
+
+CHECKS = (status.exists, status.is_file, status.is_folder, status.is_link, status.is_pipe_or_device)
+
+
+def fail(path):
+    path.symlink_to(path)
+    return path
+
+
+def test_each_kind_is_recognized(tmp_path):
+    (tmp_path / "file").touch()
+    (tmp_path / "link").symlink_to("missing")
+    os.mkfifo(tmp_path / "pipe")
+    expected = {
+        ".": ["exists", "is_folder"],
+        "file": ["exists", "is_file"],
+        "link": ["is_link"],
+        "pipe": ["exists", "is_pipe_or_device"],
+        os.devnull: ["exists", "is_pipe_or_device"],
+        **{name: [] for name in ("missing", "file/below", "null\0")},
+    }
+    assert {name: [each.__name__ for each in CHECKS if each(tmp_path / name)] for name in expected} == expected
+    assert status.exists(tmp_path / "link", follows_link=False)
+
+
+@pytest.mark.parametrize("check", [*CHECKS, lambda path: status.files_in(path, "*"), locate_store])
+def test_other_errors_are_raised(tmp_path, check):
+    with pytest.raises(OSError, match=os.strerror(errno.ELOOP)):
+        check(fail(tmp_path / "failing") / "below")
+
+
+@pytest.mark.parametrize("may_exist", [paths.exists, system._may_exist])
+def test_a_failing_data_directory_is_not_passed_over_for_an_empty_one(tmp_path, may_exist):
+    assert [may_exist(f"{each}/member") for each in (fail(tmp_path / "failing"), tmp_path)] == [True, False]
+
+
+@pytest.mark.parametrize("failing", ["new.etcd", "former.etcd"])
+def test_a_member_does_not_start_empty_while_its_data_may_be_on_a_failing_disk(tmp_path, failing):
+    loaded = SimpleNamespace(
+        config=SimpleNamespace(member=SimpleNamespace(data_dir=tmp_path / "new.etcd")),
+        data_dir_choice=SimpleNamespace(objection="", ignored=(), is_default=True),
+    )
+    expect_own_data(loaded)
+    fail(tmp_path / failing)
+    with pytest.raises(DataDirectoryError, match=f"cannot read the data directory: .*{failing}"):
+        expect_own_data(loaded)
+
+
+def test_an_unreadable_mark_does_not_permit_another_rebuild(tmp_path):
+    fail(tmp_path / ASIDE)
+    with pytest.raises(OSError, match=ASIDE):
+        SeatFolder(tmp_path).was_rebuilt(0)
+
+
+def test_a_restore_of_leveldbs_files_replaces_and_deletes_nothing_after_an_error(tmp_path):
+    (tmp_path / "CURRENT").write_text("before")
+    original = OriginalFiles(tmp_path)
+    (tmp_path / "CURRENT").unlink()
+    fail(tmp_path / "CURRENT")
+    (tmp_path / "000009.ldb").touch()
+    original.restore()
+    assert (tmp_path / "CURRENT").is_symlink()
+    assert (tmp_path / "000009.ldb").exists()
