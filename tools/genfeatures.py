@@ -95,9 +95,9 @@ work after `actcd`.
 - A flag overrides its variable, where etcdctl fails. Surplus words and negative numbers are refused.
 - After `actcd`, a command refuses an empty prefix in `del` or a permission, an empty new password, and `del A B`
   without `--range`. A grant replaces the role's permission for its range even where etcd would add a second one.
-- Commands on files, such as `snapshot restore`, accept the global flags and their variables, and ignore those that
-  they do not need, as in etcdctl 3.5. The commands `actcd cluster` refuse `--endpoints`: the configuration file
-  selects their cluster.
+- Commands that need no member, such as `version` and `snapshot restore`, accept the global flags and their variables,
+  and ignore those that they do not need, as in etcdctl 3.5. The commands `actcd cluster` refuse `--endpoints` and
+  `--discovery-srv`: the configuration file selects their cluster.
 - The flags of etcdctl 3.4 to 3.6 work, too, except those of 3.4's `migrate`, which converts keys of the v2 API.
 
 ## What etcd gets from Go

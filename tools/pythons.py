@@ -2,8 +2,8 @@
 
     python -m tools.pythons [PYTHON...] [-- OPTION...]    on these versions or interpreters, with options for pytest
 
-The oldest Python gets the oldest wheels that pyproject.toml allows; the other gets the newest, whatever
-constraints.txt says.  The environments are kept in build/pythons/ for the next run.
+The oldest Python gets the oldest wheels that pyproject.toml allows, also of the extras; the other gets the newest,
+whatever constraints.txt says.  The environments are kept in build/pythons/ for the next run.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import os
 import shutil
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -57,6 +58,12 @@ def interpreter(name: str, installed: Mapping[str, Path]) -> Path:
     raise SystemExit(f"Python {name} is not installed: it is neither on the path, nor a version of pyenv")
 
 
+def users_extras() -> list[str]:
+    """Return the extras that users install.  The others have our tools, in versions of our choice."""
+    extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
+    return sorted(extras.keys() - {"compile", "dev", "test"})
+
+
 def install(version: str, python: Path, *, oldest: bool) -> str:
     """Create the environment of a *version*, with the *oldest* or newest dependencies; return its interpreter."""
     folder = FOLDER / version
@@ -67,6 +74,7 @@ def install(version: str, python: Path, *, oldest: bool) -> str:
     if oldest:
         lowest = str(FOLDER / "oldest.txt")
         asked = ["--resolution", "lowest-direct", "--python", made, "pyproject.toml", "--output-file", lowest]
+        asked += [f"--extra={name}" for name in users_extras()]
         subprocess.run([UV, "pip", "compile", "--quiet", "--only-binary=:all:", *asked], cwd=ROOT, check=True)
         options = ["--constraint", lowest]
     command = [

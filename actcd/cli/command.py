@@ -56,7 +56,7 @@ class Command:
     runs_program: str = ""
     """Describes the program that can follow ``--``.  If empty, the arguments after ``--`` are further words."""
     ignored: tuple[Option[Any], ...] = ()
-    """Global flags that a command on files accepts, with any value. Help and completion do not list them."""
+    """Global flags that a tool accepts, with any value. Help and completion do not list them."""
     is_listing: bool = False
     """Whether it only lists data, so that it has succeeded if its reader leaves early, as ``head`` does."""
 

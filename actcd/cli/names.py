@@ -77,11 +77,30 @@ def is_for_client(arguments: Sequence[str]) -> bool:
 
 
 def command_first(arguments: Sequence[str]) -> list[str]:
-    """Return *arguments* with the name of their command before the flags: ``--endpoints=10.0.0.1:2379 get a``."""
+    """Return *arguments* with the name of their command before the flags: ``--endpoints=10.0.0.1:2379 get a``.
+
+    The version and the help lose their global flags, which aliases put on every command line.
+    """
     at = first_word_at(arguments)
-    if at is None or arguments[at] not in COMMAND_NAMES:
+    if at is None:
+        rest = _without_global_flags(arguments)
+        return rest if rest in (["-h"], ["--help"]) else list(arguments)
+    name, rest = arguments[at], [*arguments[:at], *arguments[at + 1 :]]
+    if name not in COMMAND_NAMES:
         return list(arguments)
-    return [arguments[at], *arguments[:at], *arguments[at + 1 :]]
+    return [name, *(_without_global_flags(rest) if name in {"help", "version"} else rest)]
+
+
+def _without_global_flags(arguments: Sequence[str]) -> list[str]:
+    kept, left = [], iter(arguments)
+    for argument in left:
+        name = flag_name(argument) if argument.startswith("-") else ""
+        if name in GLOBAL_FLAGS:
+            if "=" not in argument and name not in GLOBAL_SWITCHES:
+                next(left, None)  # its value
+        elif not (name and _is_joined(argument)):
+            kept.append(argument)
+    return kept
 
 
 def first_word_at(arguments: Sequence[str], switches: Collection[str] = GLOBAL_SWITCHES) -> int | None:

@@ -13,8 +13,9 @@ from actcd.core.mvcc.key_encoding import Bucket
 if TYPE_CHECKING:
     from actcd.core.mvcc.view import View
 
-RELEASES: Final = {"3.5": "3.5.21", "3.6": "3.6.17", "3.7": "3.7.5"}
-"""The etcd release that a member reports as its version at each level. Clients enable features by it."""
+RELEASES: Final = {"3.5": "3.5.36", "3.6": "3.6.17", "3.7": "3.7.5"}
+"""The etcd release that a member reports as its version at each level. Clients enable features by it.
+These are the releases in tools/reference, with which the tests compare it."""
 
 SERVER_VERSION: Final = RELEASES["3.7"]
 """The latest of them, which a member reports by default."""

@@ -1,6 +1,6 @@
 """`actcd txn`: a transaction from standard input.
 
-The format of the lines is etcdctl's: three parts, each followed by an empty line.
+The format of the lines is etcdctl's: three parts, each followed by an empty line.  Here the last of these is optional.
 """
 
 from __future__ import annotations
@@ -81,29 +81,39 @@ def parse_request(line: str) -> RequestOp:
             return RequestOp(request_delete_range=delete_request(asked[1]))
 
 
-def _part(title: str, *, interactive: bool) -> Iterator[str]:
+def _part(title: str, *, interactive: bool, is_last: bool = False) -> Iterator[str]:
     """Yield the lines up to the next empty one.
 
-    If there is none, raise CommandError, because the input may be truncated.
+    If there is none, raise CommandError, because the input may be truncated.  The last part may also end with the
+    input after a whole line, except at a terminal, where Ctrl-D cancels.
     """
     if interactive:
         put_line(f"{title}:")
         sys.stdout.flush()
+    raw = b"\n"
     for raw in read_lines(sys.stdin.buffer, "standard input"):
         line = os.fsdecode(raw).strip()
         if not line:
             return
         yield line
-    raise CommandError(f"the input ends within the {title}: an empty line must follow them", EXIT_INVALID_INPUT)
+    if not (is_last and raw.endswith(b"\n")) or sys.stdin.isatty():
+        raise CommandError(f"the input ends within the {title}: an empty line must follow them", EXIT_INVALID_INPUT)
+
+
+def read_transaction(*, interactive: bool) -> TxnRequest:
+    """Return the transaction in standard input.  Raises CommandError."""
+    return TxnRequest(
+        compare=[parse_compare(line) for line in _part("compares", interactive=interactive)],
+        success=[parse_request(line) for line in _part("success requests (get, put, del)", interactive=interactive)],
+        failure=[
+            parse_request(line)
+            for line in _part("failure requests (get, put, del)", interactive=interactive, is_last=True)
+        ],
+    )
 
 
 def _txn(given: Invocation) -> None:
-    options, interactive = print_options(given), given[_INTERACTIVE]
-    request = TxnRequest(
-        compare=[parse_compare(line) for line in _part("compares", interactive=interactive)],
-        success=[parse_request(line) for line in _part("success requests (get, put, del)", interactive=interactive)],
-        failure=[parse_request(line) for line in _part("failure requests (get, put, del)", interactive=interactive)],
-    )
+    options, request = print_options(given), read_transaction(interactive=given[_INTERACTIVE])
     with client_of(given) as client:
         print_response(client.call(METHODS["Txn"], request), options)
 
@@ -111,9 +121,9 @@ def _txn(given: Invocation) -> None:
 TXN = Command(
     "txn",
     "Execute a transaction: some requests if all conditions are true, otherwise others.\n\nStandard input has three "
-    "parts: comparisons, requests if all of them are true, and requests if not. An empty line ends each part. "
-    "Comparisons are of value, version, create, mod and lease, with =, !=, < and >; requests are put, get and del "
-    "with their flags.",
+    "parts: comparisons, requests if all of them are true, and requests if not. An empty line ends each part, and is "
+    "optional after the last. Comparisons are of value, version, create, mod and lease, with =, !=, < and >; requests "
+    "are put, get and del with their flags.",
     _txn,
     (),
     (_INTERACTIVE,),

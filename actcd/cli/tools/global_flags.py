@@ -1,4 +1,4 @@
-"""Lets commands on files accept etcdctl's global flags, which runbooks and aliases put on every command line."""
+"""Lets the tools accept etcdctl's global flags, which runbooks and aliases put on every command line."""
 
 from __future__ import annotations
 
@@ -8,12 +8,17 @@ from typing import TYPE_CHECKING
 from actcd.cli.client.options import GLOBAL
 
 if TYPE_CHECKING:
+    from collections.abc import Collection
+
     from actcd.cli.command import Command
 
 
-def with_global_flags(command: Command) -> Command:
-    """Return *command*, which now ignores the global flags that it does not use. So do its subcommands."""
+def with_global_flags(command: Command, refused: Collection[str] = ()) -> Command:
+    """Return *command*, which now ignores the global flags that it does not use. So do its subcommands.
+
+    The flags with the *refused* names stay unknown.
+    """
     if command.commands:
-        return replace(command, commands=tuple(map(with_global_flags, command.commands)))
-    used = {option.name for option in command.all_options}
+        return replace(command, commands=tuple(with_global_flags(each, refused) for each in command.commands))
+    used = {*refused, *(option.name for option in command.all_options)}
     return replace(command, ignored=tuple(option for option in GLOBAL if option.name not in used))

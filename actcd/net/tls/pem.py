@@ -17,6 +17,7 @@ from io import FileIO
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.net.tls.internals import send_only_own_chain
+from actcd.net.tls.library import has_cryptography
 
 if TYPE_CHECKING:
     import ssl
@@ -84,12 +85,12 @@ class Pair(NamedTuple):
             return "the key is not a private key in PEM form, or is not UTF-8 text"
         if b"ENCRYPTED" in keys[0]:
             return "the key is encrypted with a passphrase"
-        try:
-            from cryptography import x509  # a large library, which actcd-client does not require
-            from cryptography.exceptions import UnsupportedAlgorithm
-            from cryptography.hazmat.primitives.serialization import load_pem_private_key
-        except ImportError:
+        if not has_cryptography():
             return ""
+        from cryptography import x509  # a large library
+        from cryptography.exceptions import UnsupportedAlgorithm
+        from cryptography.hazmat.primitives.serialization import load_pem_private_key
+
         part = "certificate"
         try:
             public = x509.load_pem_x509_certificate(tidy(self.certificate)).public_key()

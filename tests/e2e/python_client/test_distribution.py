@@ -44,6 +44,15 @@ try:
 except Unavailable:
     print("refused")
 """
+WITH_PAIR = """
+import sys
+from actcd.client.tls import TlsFiles, make_context
+
+try:
+    make_context(TlsFiles(None, *sys.argv[1:]))
+except ValueError as error:
+    print(error)
+"""
 AS_ON_WINDOWS = """
 import asyncio, os, select, socket, ssl, sys, time, random, uuid
 del os.register_at_fork, os.fork, select.poll, time.clock_gettime, time.CLOCK_BOOTTIME, time.CLOCK_MONOTONIC
@@ -86,6 +95,16 @@ def test_the_client_installs_alone_from_a_git_url(environment, secured):
     environment.run(AS_ON_WINDOWS + USE, secured.plain)
     ours = secured.authority.issue("alone")
     assert environment.run(SECURED, secured.endpoint, secured.authority.pem, ours.pem, ours.key) == "refused"
+
+
+@pytest.mark.parametrize("release", ["38.0.4", "41.0.7", "42.0.0"])
+def test_tls_works_beside_any_cryptography(environment, secured, release):
+    environment.pip("install", SOURCE, f"cryptography=={release}")
+    ours, other = secured.authority.issue("beside"), secured.authority.issue("other")
+    assert environment.run(SECURED, secured.endpoint, secured.authority.pem, ours.pem, ours.key) == "refused"
+    assert "does not match" in environment.run(WITH_PAIR, ours.pem, other.key)
+    is_used = environment.run("from actcd.net.tls.library import *; print(has_cryptography())")
+    assert is_used == str(release == "42.0.0")
 
 
 def test_an_editable_installation_uses_the_checkout(environment, secured):

@@ -148,14 +148,16 @@ def test_tokens_are_accepted_in_the_same_headers_as_in_etcd(
 def test_users_survive_a_restart_and_simple_tokens_do_not(with_auth: Callable[..., AuthClient]) -> None:
     """Users, roles and the auth switch survive a restart.
 
-    Simple tokens are never stored: their error makes clients log in.
+    Simple tokens are never stored: their error makes clients log in.  A start after a kill can apply a recent login
+    again, as in etcd, so an orderly stop follows.
     """
     client = with_auth()
     assert client.end("user", *READ_OWN) == OK
-    client.server.kill()
-    client.server.start()
-    wait_for(lambda: not client.end("nobody", *READ_OWN).startswith("UNAVAILABLE"), 10.0, "a connection")
-    assert client.end("nobody", *READ_OWN) == EMPTY
+    for end in (client.server.kill, client.server.stop):
+        end()
+        client.server.start()
+        wait_for(lambda: not client.end("nobody", *READ_OWN).startswith("UNAVAILABLE"), 10.0, "a connection")
+        assert client.end("nobody", *READ_OWN) == EMPTY
     assert client.end("user", *READ_OWN) == INVALID_TOKEN
     client.log_in("user")
     assert client.end("user", *READ_OWN) == OK

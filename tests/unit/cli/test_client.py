@@ -5,6 +5,8 @@ from __future__ import annotations
 import subprocess
 import sys
 from importlib import import_module
+from io import BytesIO
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given
@@ -15,7 +17,7 @@ from actcd.cli.client.errors import CommandError
 from actcd.cli.client.options import CONNECTION, ENDPOINTS, GLOBAL, USER, WRITE_OUT, client_of, from_variables
 from actcd.cli.client.program import commands, split_command
 from actcd.cli.client.quoting import QuotingError, quote, split, unquote
-from actcd.cli.client.txn import parse_compare, parse_request
+from actcd.cli.client.txn import parse_compare, parse_request, read_transaction
 from actcd.cli.command import BadArguments, Invocation
 from actcd.cli.names import ALSO_OF_MEMBERS, GLOBAL_FLAGS, GLOBAL_SWITCHES, MODULES, TOOL_NAMES, is_for_client
 from actcd.cli.parser import HelpWanted, read
@@ -212,6 +214,26 @@ def test_requests_of_a_transaction() -> None:
     for line in ("put a b c", "put a", "watch a", "get a --endpoints=b", "get --help", 'put a "\\q"'):
         with pytest.raises(CommandError, match=r"invalid txn request|put command needs"):
             parse_request(line)
+
+
+@pytest.mark.parametrize(
+    ("text", "counts"),
+    [
+        ("\nput a 1\n\nget a\n\n", (1, 1)),
+        ("\nput a 1\n\nget a\n", (1, 1)),
+        ("\nput a 1\n\n", (1, 0)),
+        *((text, None) for text in ("\nput a 1\n\nput a 2", "\nput a 1\n", 'mod("a") > "0"\n', "\n", "")),
+    ],
+)
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_a_transaction_needs_whole_lines_but_not_its_last_empty_one(monkeypatch, text, counts, is_terminal) -> None:
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(buffer=BytesIO(text.encode()), isatty=lambda: is_terminal))
+    if counts is None or (is_terminal and not text.endswith("get a\n\n")):
+        with pytest.raises(CommandError, match="the input ends within"):
+            read_transaction(interactive=False)
+    else:
+        request = read_transaction(interactive=False)
+        assert (len(request.success), len(request.failure)) == counts
 
 
 def test_a_start_loads_only_the_client() -> None:
