@@ -5,8 +5,7 @@ Each command is declared once, for parsing, help and shell completion.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.cli.names import completed
 from actcd.inputs.kinds import Input
@@ -22,8 +21,7 @@ class BadArguments(Exception):
     """The command line is invalid.  The text says why."""
 
 
-@dataclass(frozen=True)
-class Word:
+class Word(NamedTuple):
     """A positional argument."""
 
     name: str
@@ -39,8 +37,7 @@ class Word:
         return f"[{self.name}]" if self.optional else self.name
 
 
-@dataclass(frozen=True)
-class Command:
+class Command(NamedTuple):
     """A command, or a group of subcommands in *commands*."""
 
     name: str

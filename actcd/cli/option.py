@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from copy import replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.config.booleans import parse_bool
 from actcd.config.durations import parse_duration_s
@@ -16,8 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 
-@dataclass(frozen=True, eq=False)
-class Option[T]:
+class Option[T](NamedTuple):
     """A flag.  ``given[option]`` is its value."""
 
     name: str

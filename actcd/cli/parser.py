@@ -7,8 +7,7 @@ with a dash.  ``-name value`` works, too.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.cli.command import BadArguments, Command, Invocation
 from actcd.cli.help import help_of
@@ -36,8 +35,7 @@ class BadChoice(BadFlag):
     """A flag whose value is not one of its choices."""
 
 
-@dataclass(frozen=True)
-class HelpWanted:
+class HelpWanted(NamedTuple):
     """The command line asks for help."""
 
     text: str

@@ -17,6 +17,17 @@ _BY_HTTP_STATUS: Final = {"400": 13, "401": 16, "403": 7, "404": 12} | dict.from
     ("429", "502", "503", "504"), UNAVAILABLE
 )
 """gRPC's codes for responses of proxies."""
+_BEGIN: Final = {b":status": b"200", b"content-type": b"application/grpc"}
+_SUCCESS: Final = {b"grpc-status": b"0", b"grpc-message": b""}
+USUAL_BLOCKS: Final = {
+    b"\x88\x00\x0ccontent-type\x10application/grpc": _BEGIN,
+    b"\x00\x0bgrpc-status\x010\x00\x0cgrpc-message\x00": _SUCCESS,
+    bytes.fromhex("880f108b1d75d0620d263d4c4d6564"): _BEGIN,
+    bytes.fromhex("00889acac8b21234da8f013000899acac8b5254207317f00"): _SUCCESS,
+}
+"""The blocks of a successful call at actcd and at etcd.  Importing hpack would take a fifth of a short command."""
+_NO_TABLE: Final = b"\x20"
+"""Begins the first block of a connection, and confirms that the server uses no table."""
 
 
 def checked_fields(headers: Mapping[str, str]) -> list[tuple[str, str]]:
@@ -66,6 +77,8 @@ def read_block(block: bytes) -> tuple[bool, Outcome]:
 
 
 def _decode(block: bytes) -> dict[bytes, bytes]:
+    if usual := USUAL_BLOCKS.get(block.removeprefix(_NO_TABLE)):
+        return usual
     from hpack import Decoder, HPACKError
 
     decoder = Decoder()

@@ -75,7 +75,7 @@ def system_resolver(timeout_s: int = TIMEOUT_S) -> Resolver:
     lines = [f"options timeout:{timeout_s}", *filter(_is_valid, re.sub("[#;].*", "", text).splitlines())]
     if not any(re.match(r"\s*nameserver\s+\S", line) for line in lines):
         lines.append("nameserver 127.0.0.1")
-    return Resolver(StringIO("\n".join(lines)))  # type: ignore[arg-type]  # it also reads an open file
+    return Resolver(StringIO("\n".join(lines)))
 
 
 def _is_valid(line: str) -> bool:

@@ -6,15 +6,13 @@ loopback through the proxy.
 
 from __future__ import annotations
 
-import ipaddress
-from base64 import b64encode
 from typing import TYPE_CHECKING, Final, NamedTuple
-from urllib.parse import unquote_to_bytes, urlsplit
 
 from actcd.inputs.addresses import address_of, host_port
 from actcd.net.dialing import connect, connect_async
 
 if TYPE_CHECKING:
+    import ipaddress
     import socket
     from collections.abc import Callable, Mapping
 
@@ -143,6 +141,9 @@ def _unreachable(proxy: Proxy, error: OSError) -> OSError:
 def _parsed(name: str, text: str) -> Proxy | None:
     if not text:
         return None
+    from base64 import b64encode  # short commands start faster without them
+    from urllib.parse import unquote_to_bytes, urlsplit
+
     # Messages omit the text, which may contain a password.
     invalid = f"{name} must have the form http://[USER:PASSWORD@]HOST[:PORT]"
     try:
@@ -166,8 +167,10 @@ def _covers(entry: str, host: str, port: int) -> bool:
         return True
     address = _address(host)
     if "/" in entry:
+        from ipaddress import ip_network
+
         try:
-            return address is not None and address in ipaddress.ip_network(entry, strict=False)
+            return address is not None and address in ip_network(entry, strict=False)
         except ValueError:
             return False
     if entry.count(":") == 1 or "]:" in entry:
@@ -182,8 +185,10 @@ def _covers(entry: str, host: str, port: int) -> bool:
 
 
 def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    from ipaddress import ip_address  # short commands start faster without it
+
     try:
-        address = ipaddress.ip_address(text)
+        address = ip_address(text)
     except ValueError:
         return None
     return getattr(address, "ipv4_mapped", None) or address

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
+from copy import replace
 from itertools import groupby
 from textwrap import dedent
 from typing import Final

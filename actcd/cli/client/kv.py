@@ -6,7 +6,7 @@ import os
 import shlex
 import sys
 import time
-from dataclasses import replace
+from copy import replace
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.calls import calling

@@ -5,11 +5,9 @@ Keys and values are bytes, so the output is written as bytes, too.
 
 from __future__ import annotations
 
-import json
 import re
 import sys
-from base64 import b64encode
-from binascii import hexlify
+from binascii import b2a_base64, hexlify
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from google.protobuf.message import Message
@@ -343,6 +341,8 @@ def _text(value: bool) -> str:
 
 
 def _json(answer: Response, options: PrintOptions) -> Iterator[Line]:
+    import json  # short commands start faster without it
+
     text = json.dumps(_named(answer, options), separators=(",", ":"), ensure_ascii=False)
     for character in "<>&\u2028\u2029":  # Go's encoder escapes them for use in HTML
         text = text.replace(character, f"\\u{ord(character):04x}")
@@ -411,7 +411,7 @@ def _protobuf(answer: Response, _options: PrintOptions) -> Iterator[Line]:
 
 
 def _base64(value: bytes) -> str:
-    return b64encode(value).decode()
+    return b2a_base64(value, newline=False).decode()
 
 
 _FORMATS: Final[dict[str, Callable[[Response, PrintOptions], Iterable[Line]]]] = {

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import re
 import sys
-from dataclasses import replace
+from copy import replace
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.errors import EXIT_INVALID_INPUT, CommandError

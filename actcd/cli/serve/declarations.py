@@ -6,7 +6,8 @@ member does not import this module: config/flags.py checks its flags, to report 
 
 from __future__ import annotations
 
-from dataclasses import fields, replace
+from copy import replace
+from dataclasses import fields
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.cli.command import BadArguments, Command, Word

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Literal
 
 from actcd.client.aio.grants import grant_exactly
@@ -125,6 +124,8 @@ class AsyncAdmin:
         *path* must be new, or a regular file.
         *on_progress* gets the received and the total bytes.  *timeout* is for the whole download; none by default.
         """
+        from pathlib import Path  # short commands start faster without it
+
         from actcd.client.snapshot_file import SnapshotFile, SnapshotReceiver
 
         file, version = path if isinstance(path, SnapshotReceiver) else SnapshotFile(Path(path)), ""

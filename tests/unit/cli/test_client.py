@@ -243,6 +243,7 @@ def test_a_start_loads_only_the_client() -> None:
     heavy = (
         *("yaml", "structlog", "plyvel", "cryptography", "pykka", "actcd.config.schema", "actcd.core", "actcd.net"),
         *("actcd.services", "actcd.cli.client.lease", "actcd.client.blocking.connections"),
+        *("dataclasses", "inspect", "ipaddress", "json", "logging", "pathlib", "urllib"),
     )
     light = {
         "actcd.core.secret",

@@ -38,7 +38,7 @@ def test_variables_for_other_commands_are_ignored():
     "line", ["snapshot restore file --endpoint=a", "cluster restore file --endpoints=a", "-d a cluster status"]
 )
 def test_misspelt_flags_and_endpoints_that_would_not_be_restored_are_refused(line):
-    with pytest.raises(BadFlag, match="unknown .*flag"):
+    with pytest.raises(BadFlag, match=r"unknown .*flag"):
         parsed(line)
 
 
