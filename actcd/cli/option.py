@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from copy import replace
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -97,7 +96,7 @@ def choice_option(
 
 def without_effect[T](option: Option[T]) -> Option[T]:
     """Return *option* for a command that only accepts it, because a program of etcd does."""
-    return replace(option, meaning="Accepted for compatibility with etcd's programs; has no effect", has_effect=False)
+    return option._replace(meaning="Accepted for compatibility with etcd's programs; has no effect", has_effect=False)
 
 
 def write_out(*formats: str) -> Option[str]:

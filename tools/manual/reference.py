@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterable, Iterator
-from copy import replace
 from itertools import groupby
 from textwrap import dedent
 from typing import Final
@@ -133,7 +132,7 @@ def _command(command: Command, path: str) -> Iterator[str]:
     if command.commands:
         return
     unlisted = tuple(option for option in command.shared if option not in GLOBAL)
-    own = replace(command, meaning="", options=command.options + unlisted, shared=())
+    own = command._replace(meaning="", options=command.options + unlisted, shared=())
     usage, *sections = re.split(r"\n{2,}", help_of(own, f"actcd {path}").strip())
     yield f"```text\n{usage.removeprefix('Usage: ')}\n```"
     yield from map(_section, sections)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import sys
 import tempfile
 import time
-from copy import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -45,7 +44,7 @@ if TYPE_CHECKING:
     from actcd.archive.reading.restoring import Plan
     from actcd.cli.command import Invocation
 
-_LIVE = replace(ENDPOINTS, default="", meaning="Also compare the last archived state with this running cluster")
+_LIVE = ENDPOINTS._replace(default="", meaning="Also compare the last archived state with this running cluster")
 
 
 def _prune(given: Invocation) -> None:

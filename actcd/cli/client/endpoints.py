@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sys
 import time
-from copy import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -150,8 +149,7 @@ _ENDPOINT_STATUS = Command(
     examples=("actcd endpoint status --cluster -w table",),
     shared=GLOBAL,
 )
-STATUS = replace(
-    _ENDPOINT_STATUS,
+STATUS = _ENDPOINT_STATUS._replace(
     meaning=f"{_ENDPOINT_STATUS.meaning} Short for `endpoint status`.",
     examples=("actcd status -w table", "actcd status --cluster -w table"),
 )

@@ -6,7 +6,6 @@ import os
 import shlex
 import sys
 import time
-from copy import replace
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.calls import calling
@@ -34,7 +33,7 @@ SECOND_THOUGHT_S = 2.0
 
 
 def _in_any_case(option: Option[str]) -> Option[str]:
-    return replace(option, read=lambda text: option.read(text.upper()))
+    return option._replace(read=lambda text: option.read(text.upper()))
 
 
 FROM_KEY: Final = b"\0"

@@ -8,7 +8,6 @@ from __future__ import annotations
 import os
 import re
 import sys
-from copy import replace
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.errors import EXIT_INVALID_INPUT, CommandError
@@ -29,7 +28,7 @@ if TYPE_CHECKING:
 
     from actcd.cli.command import Invocation
 
-_INTERACTIVE = replace(switch("interactive", "Print the name of each part before it is read"), short="i")
+_INTERACTIVE = switch("interactive", "Print the name of each part before it is read")._replace(short="i")
 _COMPARE: Final = re.compile(r'(\w+)\(\s*("(?:[^"\\]|\\.)*")\)\s*(\S+)\s+("(?:[^"\\]|\\.)*")')
 _RESULTS: Final = {"=": Compare.EQUAL, "!=": Compare.NOT_EQUAL, ">": Compare.GREATER, "<": Compare.LESS}
 _TARGETS: Final = {
@@ -41,7 +40,7 @@ _TARGETS: Final = {
 }
 """The target, its field and the base of its numbers (0: a string), by name."""
 
-_REQUESTS: Final = {command.name: replace(command, shared=()) for command in (PUT, GET, DELETE)}
+_REQUESTS: Final = {command.name: command._replace(shared=()) for command in (PUT, GET, DELETE)}
 """The requests that a line can contain.  Flags for the connection and the output apply to the whole command."""
 
 

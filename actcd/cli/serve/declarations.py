@@ -6,7 +6,6 @@ member does not import this module: config/flags.py checks its flags, to report 
 
 from __future__ import annotations
 
-from copy import replace
 from dataclasses import fields
 from typing import TYPE_CHECKING, Any, Final
 
@@ -81,7 +80,7 @@ def member() -> Command:
     options = (
         *(_option(s.name, s.kind, s.default, s.meaning, shown_default=s.default_text, section=t) for s, t in settings),
         _option(CONFIG_FILE_FLAG, READ_PATH, "", from_file, section="Other"),
-        replace(switch(VERSION_FLAG, "Print the version and exit."), section="Other"),
+        switch(VERSION_FLAG, "Print the version and exit.")._replace(section="Other"),
     )
     meaning = (
         "Start a member. Every flag has an environment variable: --listen-client-urls is ETCD_LISTEN_CLIENT_URLS. A "
@@ -99,7 +98,7 @@ def read_start[Flags: (GatewayFlags, ProxyFlags)](
     """
     start, path = proxy.command("start"), f"actcd {proxy.name}"
     any_words = (Word("", "", optional=True, repeated=True),)
-    asked = read(replace(start, name=proxy.name, words=any_words), arguments)
+    asked = read(start._replace(name=proxy.name, words=any_words), arguments)
     if isinstance(asked, HelpWanted) or not arguments:
         return HelpWanted(help_of(start, f"{path} start"))
     _, given = asked

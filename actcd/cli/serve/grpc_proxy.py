@@ -10,8 +10,7 @@ import socket
 import sys
 import traceback
 from contextlib import ExitStack
-from copy import replace
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple

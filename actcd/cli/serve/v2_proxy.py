@@ -10,7 +10,7 @@ from __future__ import annotations
 import sys
 import time
 from contextlib import ExitStack
-from copy import replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from actcd.cli.serve.grpc_proxy import RECEIVE_BYTES_MAX, ProxyListener, ProxyPlan, ProxyStartError, run_plan

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from copy import replace
 from typing import TYPE_CHECKING
 
 from actcd.cli.client.options import GLOBAL
@@ -19,6 +18,6 @@ def with_global_flags(command: Command, refused: Collection[str] = ()) -> Comman
     The flags with the *refused* names stay unknown.
     """
     if command.commands:
-        return replace(command, commands=tuple(with_global_flags(each, refused) for each in command.commands))
+        return command._replace(commands=tuple(with_global_flags(each, refused) for each in command.commands))
     used = {*refused, *(option.name for option in command.all_options)}
-    return replace(command, ignored=tuple(option for option in GLOBAL if option.name not in used))
+    return command._replace(ignored=tuple(option for option in GLOBAL if option.name not in used))
