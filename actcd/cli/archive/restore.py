@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -106,7 +107,7 @@ def _to_directory(given: Invocation, url: str, progress: ProgressLine) -> None:
     options = restore_options(given, Path(), skip_hash_check=False)
     archive = opened(url, given)
     if options.revision_bump is None:  # a given number counts from the restored revision, as in etcdutl
-        options = options._replace(seen_revision=max(each.last_revision for each in archive.catalog.timelines))
+        options = replace(options, seen_revision=max(each.last_revision for each in archive.catalog.timelines))
     plans: list[Plan] = []
 
     def make_snapshot(folder: Path) -> Path:
