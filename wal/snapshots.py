@@ -9,8 +9,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
-from google_crc32c import value as checksum
-
+from actcd.core.crc32c import checksum
 from actcd.core.types import Index, Term
 from actcd.wal.codec import decode_snapshot, decode_snapshot_file, encode_snapshot, encode_snapshot_file
 from actcd.wal.errors import WalFailed, failure

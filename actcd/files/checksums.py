@@ -14,7 +14,7 @@ from pathlib import Path
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final
 
-import google_crc32c
+from fastcrc.crc32 import iscsi as crc32c
 
 from actcd.files.filesystem import PosixFile
 
@@ -47,7 +47,7 @@ class Checksums:
         """Record the file's next bytes."""
         first_end = -self.size_bytes % BLOCK_BYTES
         if first_end:
-            self._sums[-1] = google_crc32c.extend(self._sums[-1], data[:first_end])
+            self._sums[-1] = crc32c(data[:first_end], self._sums[-1])
         self._sums += _sums_of(data[first_end:])
         self.size_bytes += len(data)
 
@@ -55,7 +55,7 @@ class Checksums:
         """Return the checksums, to be appended to the file. They are padded before their TABLE_END_BYTES."""
         sums = self._sums.tobytes()
         padding = bytes(-len(sums) % alignment_bytes)
-        return sums + padding + _TABLE_END.pack(_TABLE_MARK, self.size_bytes, google_crc32c.value(sums))
+        return sums + padding + _TABLE_END.pack(_TABLE_MARK, self.size_bytes, crc32c(sums))
 
     def load_table(self, end: int) -> bool:
         """Take the checksums from the table that ends at the offset *end*. Return False if there is no intact one."""
@@ -66,7 +66,7 @@ class Checksums:
         if mark != _TABLE_MARK or size_bytes + sums_bytes > end:
             return False
         sums = self._file.read_at(size_bytes, sums_bytes)
-        if google_crc32c.value(sums) != crc:
+        if crc32c(sums) != crc:
             return False
         self._sums = array("I", sums)
         self.size_bytes = size_bytes
@@ -95,7 +95,7 @@ class Checksums:
 
 
 def _sums_of(data: bytes) -> array[int]:
-    return array("I", [google_crc32c.value(data[at : at + BLOCK_BYTES]) for at in range(0, len(data), BLOCK_BYTES)])
+    return array("I", [crc32c(data[at : at + BLOCK_BYTES]) for at in range(0, len(data), BLOCK_BYTES)])
 
 
 class ScratchFile(io.RawIOBase):

@@ -12,8 +12,7 @@ from io import BytesIO
 from struct import Struct
 from typing import TYPE_CHECKING, BinaryIO, Final
 
-import google_crc32c
-
+from actcd.core import crc32c
 from actcd.core.wire.varint import read_varint, varint
 from actcd.files.status import files_in
 from actcd.files.streams import open_file
@@ -95,7 +94,7 @@ def _read_records(file: BinaryIO) -> Iterator[tuple[bytes, int]]:
             end = at + _HEADER_SIZE_BYTES + size
             if end > len(block) or kind not in ((_MIDDLE, _LAST) if fragments else (_FULL, _FIRST)):
                 return
-            if masked(google_crc32c.value(block[at + _HEADER_SIZE_BYTES - 1 : end])) != crc:
+            if masked(crc32c.checksum(block[at + _HEADER_SIZE_BYTES - 1 : end])) != crc:
                 return
             fragments.append(block[at + _HEADER_SIZE_BYTES : end])
             at = end
@@ -112,7 +111,7 @@ def as_log(record: bytes) -> bytes:
     for at in range(0, len(record), size):
         fragment, is_last = record[at : at + size], at + size >= len(record)
         kind = (_LAST if is_last else _MIDDLE) if at else (_FULL if is_last else _FIRST)
-        crc = masked(google_crc32c.value(bytes([kind]) + fragment))
+        crc = masked(crc32c.checksum(bytes([kind]) + fragment))
         blocks.append(_HEADER.pack(crc, len(fragment), kind) + fragment)
     return b"".join(blocks)
 

@@ -9,8 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-import google_crc32c
-
+from actcd.core import crc32c
 from actcd.core.wire.varint import read_varint
 from actcd.storage.leveldb_files import masked
 
@@ -60,4 +59,4 @@ def _numbers(data: bytes, at: int, count: int) -> tuple[list[int], int]:
 
 
 def _checksum(block: bytes) -> bytes:
-    return masked(google_crc32c.value(block)).to_bytes(4, "little")
+    return masked(crc32c.checksum(block)).to_bytes(4, "little")

@@ -6,11 +6,9 @@ from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-import google_crc32c
-
 from actcd.actors.apply.store_writer import BATCH_BYTES, StoreWriter
 from actcd.actors.runtime.scheduler import UPKEEP
-from actcd.core import steps
+from actcd.core import crc32c, steps
 from actcd.core.mvcc.upkeep.hashing import hash_compaction_steps
 
 if TYPE_CHECKING:
@@ -226,7 +224,7 @@ class BackgroundCompaction:
         if self._unhashed and not self._is_hashing:
             self._is_hashing = True
             view, scheduled, hashes = self._unhashed.popleft()
-            job = hash_compaction_steps(view, scheduled.revision, scheduled.previous, google_crc32c.extend)
+            job = hash_compaction_steps(view, scheduled.revision, scheduled.previous, crc32c.extend)
             self._scheduler.run(job, partial(self._keep_hash, hashes), UPKEEP)
 
     def _keep_hash(self, hashes: CompactionHashes, made: HashKv) -> None:

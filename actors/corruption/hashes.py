@@ -6,11 +6,10 @@ from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
-import google_crc32c
-
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.messages.state_questions import PinnedView
 from actcd.actors.runtime.scheduler import UPKEEP
+from actcd.core import crc32c
 from actcd.core.alarms.copy_mark import COPY_MARK
 from actcd.core.alarms.corruption import PeerHash, PeerHashError
 from actcd.core.membership.lost_data import publications_in
@@ -89,7 +88,7 @@ class MemberHashes:
 
         def with_view(view: View) -> None:
             self.is_copy = view.reader.get(COPY_MARK) is not None
-            self._scheduler.run(hash_kv_steps(view, 0, google_crc32c.extend), then, UPKEEP)
+            self._scheduler.run(hash_kv_steps(view, 0, crc32c.extend), then, UPKEEP)
 
         self._replies.query(PinnedView(), with_view)
 

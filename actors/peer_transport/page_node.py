@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, assert_never, final, override
 
-import google_crc32c
-
 from actcd.actors.current_members import CurrentMembers
 from actcd.actors.messages.apply import ReportApplied
 from actcd.actors.messages.common import MembershipUpdate, Tick
@@ -21,6 +19,7 @@ from actcd.actors.read_index import ReadIndexQueue
 from actcd.actors.runtime.address import Delivery
 from actcd.actors.runtime.call_jobs import supervised_steps
 from actcd.actors.runtime.scheduler import READING, UPKEEP
+from actcd.core import crc32c
 from actcd.core.alarms.copy_mark import peer_hash
 from actcd.core.errors import Canceled, EtcdError, NotLeader
 from actcd.core.mvcc.upkeep.hashing import hash_at_zero, hash_kv_steps
@@ -197,6 +196,5 @@ def hash_at_revision(view: View, revision: int) -> Steps[PeerHash]:
     has the hash of a compaction at revision 0. It compares that hash with the response, and would mistake the latest
     hash for corruption.
     """
-    crc32c = google_crc32c.extend
-    made = (yield from hash_kv_steps(view, revision, crc32c)) if revision else hash_at_zero(crc32c)
+    made = (yield from hash_kv_steps(view, revision, crc32c.extend)) if revision else hash_at_zero(crc32c.extend)
     return peer_hash(made, view)

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import google_crc32c
-
+from actcd.core import crc32c
 from actcd.core.errors import EtcdError, MemberBehind, NoLeader, UnknownMethod
 from actcd.core.membership.downgrade import validate_downgrade_target
 from actcd.core.mvcc.key_encoding import Bucket
@@ -173,7 +172,7 @@ class MaintenanceService:
 
         def hashed(view: View) -> Steps[bytes]:
             header = self._node.header()
-            made = yield from hash_all(view.pin(), google_crc32c.extend)
+            made = yield from hash_all(view.pin(), crc32c.extend)
             return header + HashResponse(hash=made).SerializeToString()
 
         self._node.reads.run(call, hashed)
@@ -190,7 +189,7 @@ class MaintenanceService:
             header = node.headers.encode(view.revision, node.status.term)
 
             def hashed(_newest: View) -> Steps[bytes]:
-                result = made or (yield from hash_kv_steps(view, request.revision, google_crc32c.extend))
+                result = made or (yield from hash_kv_steps(view, request.revision, crc32c.extend))
                 answer = HashKVResponse(
                     hash=result.hash, compact_revision=result.compact_revision, hash_revision=result.revision
                 )

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-CORE_LIBRARIES = {"sortedcontainers", "google"}
-"""Libraries that core may use: sorted containers, and protobuf for applying entries."""
+CORE_LIBRARIES = {"sortedcontainers", "fastcrc", "google"}
+"""Libraries that core may use: sorted containers, checksums, and protobuf for applying entries."""
 
 IMPURE = {
     "asyncio",

@@ -7,8 +7,6 @@ from hashlib import sha256
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any
 
-import google_crc32c
-
 from actcd.archive.errors import DamagedSegment, MissingKey
 from actcd.archive.format.digests import WINDOW, digests_of
 from actcd.archive.format.encryption import IDENTITY_VARIABLE
@@ -32,6 +30,7 @@ from actcd.archive.format.layout import (
     decode_list,
     decode_rows,
 )
+from actcd.core import crc32c
 from actcd.core.mvcc.record import key_of
 from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.core.wire.varint import varint
@@ -251,7 +250,7 @@ class Segment:
             data = ahead[at - start : at - start + block.size_bytes]
         else:
             data = self._read_range(at, block.size_bytes)
-        if len(data) != block.size_bytes or google_crc32c.value(data) != block.crc:
+        if len(data) != block.size_bytes or crc32c.checksum(data) != block.crc:
             raise self._damaged(f"the checksum of the {block.size_bytes} bytes at offset {at} does not match")
         return data
 

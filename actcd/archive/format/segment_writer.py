@@ -10,11 +10,10 @@ from array import array
 from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple
 
-import google_crc32c
-
 from actcd.archive.format import layout
 from actcd.archive.format.digests import Digester
 from actcd.archive.format.layout import Block, Row, Stamp, encode_array, encode_list, encode_pairs, encode_rows
+from actcd.core import crc32c
 from actcd.core.mvcc.record import key_of
 from actcd.core.tuples import make_tuple
 
@@ -201,7 +200,7 @@ class SegmentWriter:
         at = self._offset
         data = self._compress(json.dumps(directory, separators=(",", ":")).encode())
         self._put(data)
-        self._put(layout.TRAILER.pack(at, len(data), google_crc32c.value(data)))
+        self._put(layout.TRAILER.pack(at, len(data), crc32c.checksum(data)))
         digest = self._digest.digest()
         self._put(digest)
         return Finished(first, last, self._row_count, self._offset, digest.hex())
@@ -215,7 +214,7 @@ class SegmentWriter:
         data = self._compress(content)
         if is_secret and self._recipients:
             data = self._recipients.encrypt(data)
-        block = Block(self._offset, len(data), google_crc32c.value(data), first, last)
+        block = Block(self._offset, len(data), crc32c.checksum(data), first, last)
         self._put(data)
         return block
 

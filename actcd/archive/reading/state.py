@@ -115,21 +115,21 @@ class State:
 
     def hash(self, compact_revision: int | None = None) -> HashKv:
         """Return the source's HashKV at this revision, if it was compacted at *compact_revision* then."""
-        import google_crc32c
+        from actcd.core import crc32c
 
         compacted = self.compact_revision if compact_revision is None else compact_revision
         last, kept_at = self._last_changes(self.revision, None)[0], self.revision
         if not any(_lives(row, last, kept_at) for row in self.rows()):  # etcd then counts what the compaction has left
             last, kept_at = self._last_changes(compacted, None)[0], 0
-        crc = google_crc32c.value(KEY.encode())
+        crc = crc32c.checksum(KEY.encode())
         parts: list[bytes] = []
         for row in self.rows():
             if row.revision > compacted or _lives(row, last, kept_at):
                 parts += _item(row)
                 if len(parts) > _HASHED_AT_ONCE:
-                    crc = google_crc32c.extend(crc, b"".join(parts))
+                    crc = crc32c.extend(crc, b"".join(parts))
                     parts.clear()
-        return HashKv(google_crc32c.extend(crc, b"".join(parts)), self.revision, compacted)
+        return HashKv(crc32c.extend(crc, b"".join(parts)), self.revision, compacted)
 
     def _last_changes(
         self, until: int, keys_max: int | None, progress: ReportProgress = ignore_progress

@@ -13,13 +13,12 @@ from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-import google_crc32c
-
 from actcd.cli.command import Command, Word
 from actcd.cli.option import number_option, switch, write_out
 from actcd.cli.tools.bucket_items import describe_item, raw
 from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, locate_store, lock_store, open_store
 from actcd.cli.tools.output import ProgressLine, put_line, table
+from actcd.core import crc32c
 from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.printable import printable
 from actcd.core.sizes import human_size
@@ -132,11 +131,11 @@ def _hash(given: Invocation) -> None:
     crc = read_bytes = 0
     with lock_store(place, given[LOCK_TIMEOUT]), ProgressLine() as progress, contents(place, progress) as found:
         for name in found.buckets:
-            crc = google_crc32c.extend(crc, name)
+            crc = crc32c.extend(crc, name)
             for key, value in found.items(name):
                 if name == b"meta" and key in _NOT_HASHED:
                     continue
-                crc = google_crc32c.extend(crc, key + value)
+                crc = crc32c.extend(crc, key + value)
                 read_bytes += len(key) + len(value)
                 progress("bytes", read_bytes)
     match given[_WRITE_OUT]:

@@ -9,13 +9,12 @@ import json
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import google_crc32c
-
 from actcd.cli.command import Command, Word
 from actcd.cli.image.snapshot_folder import located
 from actcd.cli.option import number_option, write_out
 from actcd.cli.tools.offline import LOCK_TIMEOUT, NotUsable, locate_store, lock_store, open_store
 from actcd.cli.tools.output import ProgressLine, put_line, table
+from actcd.core import crc32c
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv_steps
 from actcd.inputs.kinds import Input
@@ -46,7 +45,7 @@ def hash_with_progress(view: View, revision: int, progress: ProgressLine) -> Has
     def extend(crc: int, data: bytes) -> int:
         nonlocal hashed_bytes
         hashed_bytes += len(data)
-        return int(google_crc32c.extend(crc, data))
+        return crc32c.extend(crc, data)
 
     try:
         total_bytes = view.revisions_bytes(view.checked(revision))

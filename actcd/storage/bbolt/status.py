@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-import google_crc32c
-
+from actcd.core import crc32c
 from actcd.core.mvcc.record import key_of
 from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.core.version import STORAGE_VERSION
@@ -50,7 +49,7 @@ def read_status(path: Path, progress: ReportProgress = ignore_progress, fs: File
             for key, value, at in file.located_items(name):
                 pieces += (key, value)
                 if len(pieces) > _HASHED_AT_ONCE:
-                    crc = google_crc32c.extend(crc, b"".join(pieces))
+                    crc = crc32c.extend(crc, b"".join(pieces))
                     pieces.clear()
                 if name == KEY_BUCKET:
                     _check_record(path, key, value, at)
@@ -58,7 +57,7 @@ def read_status(path: Path, progress: ReportProgress = ignore_progress, fs: File
                     (live.add if len(key) == _REVISION_SIZE_BYTES else live.discard)(key_of(value))
                 elif key == STORAGE_VERSION:
                     version = value
-            crc = google_crc32c.extend(crc, b"".join(pieces))
+            crc = crc32c.extend(crc, b"".join(pieces))
         return Status(crc, revision, len(live), file.size_bytes, version.decode(errors="replace"))
 
 

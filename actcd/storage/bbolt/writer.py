@@ -5,8 +5,7 @@ from __future__ import annotations
 from hashlib import sha256
 from typing import TYPE_CHECKING, BinaryIO
 
-import google_crc32c
-
+from actcd.core import crc32c
 from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.files.checksums import changed_on_disk
 from actcd.storage.bbolt.builder import HEAD_PAGES_COUNT, BoltBuilder
@@ -35,7 +34,7 @@ def write_buckets(
     file.seek(HEAD_PAGES_COUNT * page_size_bytes)
     for piece in _pieces(builder, buckets):
         file.write(piece)
-        checksum = google_crc32c.extend(checksum, piece)
+        checksum = crc32c.extend(checksum, piece)
     file.seek(0)
     file.write(builder.head())
     trailer_bytes = file.write(_hash(builder, file, checksum, progress)) if with_hash else 0
@@ -54,7 +53,7 @@ def _hash(builder: BoltBuilder, rest: BinaryIO, written_checksum: int, progress:
     digest, checksum = sha256(builder.head()), 0
     while data := rest.read(_READ_BYTES):
         digest.update(data)
-        checksum = google_crc32c.extend(checksum, data)
+        checksum = crc32c.extend(checksum, data)
         progress("bytes hashed", rest.tell(), builder.size_bytes)
     if checksum != written_checksum:
         raise changed_on_disk(rest.name)

@@ -12,7 +12,7 @@ from array import array
 from struct import Struct
 from typing import TYPE_CHECKING, Final
 
-import google_crc32c
+from actcd.core import crc32c
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -26,7 +26,7 @@ def write_index(path: Path, keys: array[int], ends: array[int]) -> None:
     """Replace the file at *path*. Raises OSError."""
     content = keys.tobytes() + ends.tobytes()
     path.unlink(missing_ok=True)  # in the copy that a tool reads, it is a link to the member's own
-    path.write_bytes(_HEADER.pack(len(keys), google_crc32c.value(content)) + content)
+    path.write_bytes(_HEADER.pack(len(keys), crc32c.checksum(content)) + content)
 
 
 def read_index(path: Path) -> tuple[array[int], array[int]] | None:
@@ -40,6 +40,6 @@ def read_index(path: Path) -> tuple[array[int], array[int]] | None:
     except OSError:
         return None
     count = len(content) // BYTES_PER_FRAME
-    if header != _HEADER.pack(count, google_crc32c.value(content)):
+    if header != _HEADER.pack(count, crc32c.checksum(content)):
         return None
     return array("Q", content[: 8 * count]), array("I", content[8 * count :])
