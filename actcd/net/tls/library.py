@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from functools import cache
 from typing import Final
 
 RELEASE_MIN: Final = 42
 
 
-@cache
 def has_cryptography() -> bool:
     try:
         from cryptography import __version__

@@ -67,7 +67,7 @@ def test_clients_are_spread_over_the_endpoints():
 
 
 def test_without_cryptography_openssl_verifies(tmp_path, monkeypatch):
-    monkeypatch.setattr("actcd.client.tls.find_spec", lambda _: None)
+    monkeypatch.setattr("actcd.client.tls.has_cryptography", lambda: False)
     context = make_context(TlsFiles(ca=Authority(tmp_path).pem.read_text()))
     assert (context.check_hostname, context.verify_mode.name) == (True, "CERT_REQUIRED")
     assert context.cert_store_stats()["x509"] == 1
