@@ -68,12 +68,21 @@ def test_an_unreadable_mark_does_not_permit_another_rebuild(tmp_path):
         SeatFolder(tmp_path).was_rebuilt(0)
 
 
-def test_a_restore_of_leveldbs_files_replaces_and_deletes_nothing_after_an_error(tmp_path):
-    (tmp_path / "CURRENT").write_text("before")
+@pytest.mark.parametrize("name", ["CURRENT", "MANIFEST-000002"])
+def test_a_restore_of_leveldbs_files_replaces_and_deletes_nothing_after_an_error(tmp_path, monkeypatch, name):
+    path, stat = tmp_path / name, os.stat
+    path.write_text("before")
     original = OriginalFiles(tmp_path)
-    (tmp_path / "CURRENT").unlink()
-    fail(tmp_path / "CURRENT")
+    path.unlink()
+    path.write_text("after")
     (tmp_path / "000009.ldb").touch()
+    errors = [OSError(errno.EIO, "once")]
+
+    def fail_once(asked, **options):
+        if asked == path and errors:
+            raise errors.pop()
+        return stat(asked, **options)
+
+    monkeypatch.setattr(os, "stat", fail_once)
     original.restore()
-    assert (tmp_path / "CURRENT").is_symlink()
-    assert (tmp_path / "000009.ldb").exists()
+    assert (path.read_text(), (tmp_path / "000009.ldb").exists()) == ("after", True)
