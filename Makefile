@@ -59,7 +59,7 @@ compilable: $(VENV)/dev.stamp ## whether mypyc supports the hot path; takes no t
 types: $(VENV)/dev.stamp ## mypy, for Linux and macOS
 	$(BIN)/mypy
 	$(BIN)/mypy --platform darwin --no-warn-unreachable --follow-imports skip --cache-dir .mypy_cache/darwin \
-		actcd/files/errors.py actcd/wal/errors.py $$(grep -Rl 'if .*sys\.platform' actcd --include='*.py')
+		actcd/files/errors.py actcd/files/status.py actcd/wal/errors.py $$(grep -Rl 'if .*sys\.platform' actcd --include='*.py')
 
 # Twice the workers reveal races, and timeouts that are too short: make test-busy RUNS=10 ONLY=archive.
 RUNS ?= 3
