@@ -5,8 +5,7 @@ Each command is declared once, for parsing, help and shell completion.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.cli.names import completed
 from actcd.inputs.kinds import Input
@@ -22,8 +21,7 @@ class BadArguments(Exception):
     """The command line is invalid.  The text says why."""
 
 
-@dataclass(frozen=True)
-class Word:
+class Word(NamedTuple):
     """A positional argument."""
 
     name: str
@@ -39,8 +37,7 @@ class Word:
         return f"[{self.name}]" if self.optional else self.name
 
 
-@dataclass(frozen=True)
-class Command:
+class Command(NamedTuple):
     """A command, or a group of subcommands in *commands*."""
 
     name: str
@@ -56,7 +53,7 @@ class Command:
     runs_program: str = ""
     """Describes the program that can follow ``--``.  If empty, the arguments after ``--`` are further words."""
     ignored: tuple[Option[Any], ...] = ()
-    """Global flags that a command on files accepts, with any value. Help and completion do not list them."""
+    """Global flags that a tool accepts, with any value. Help and completion do not list them."""
     is_listing: bool = False
     """Whether it only lists data, so that it has succeeded if its reader leaves early, as ``head`` does."""
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.config.booleans import parse_bool
 from actcd.config.durations import parse_duration_s
@@ -16,8 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 
-@dataclass(frozen=True, eq=False)
-class Option[T]:
+class Option[T](NamedTuple):
     """A flag.  ``given[option]`` is its value."""
 
     name: str
@@ -98,7 +96,7 @@ def choice_option(
 
 def without_effect[T](option: Option[T]) -> Option[T]:
     """Return *option* for a command that only accepts it, because a program of etcd does."""
-    return replace(option, meaning="Accepted for compatibility with etcd's programs; has no effect", has_effect=False)
+    return option._replace(meaning="Accepted for compatibility with etcd's programs; has no effect", has_effect=False)
 
 
 def write_out(*formats: str) -> Option[str]:
