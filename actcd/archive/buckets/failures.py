@@ -15,7 +15,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 _ANSWER = re.compile(r"<Code>(.*?)</Code>\s*<Message>(.*?)</Message>", re.DOTALL)
-"""The error in a response of S3 and Azure."""
+"""The error in a response of any of the three clouds."""
+_DETAILS = re.compile(r"<Details>(.+?)</Details>", re.DOTALL)
+"""Google's reason. Its message is a fixed phrase for each code."""
 _ENDPOINT = re.compile(r"(https?://[^/\s]+)")
 _CAUSE = re.compile(r'(?:message|error|Error)[:(] ?"(.*?)"')
 _STATUS = re.compile(r"(?:status code: |\(code: )(\d{3})\b")
@@ -88,7 +90,8 @@ def summary(error: Exception) -> str:
     """Return the cause of an error of obstore, which prints a tree of them in many lines."""
     text = str(error)
     if answer := _ANSWER.search(text):
-        return f"{answer[1]}: {answer[2]}".partition("\n")[0]  # Azure adds lines with the request's id and time
+        reason = " ".join((answer[2], *_DETAILS.findall(text)[:1]))
+        return f"{answer[1]}: {reason}".partition("\n")[0]  # Azure adds lines with the request's id and time
     endpoint, causes = _ENDPOINT.search(text), _CAUSE.findall(text)
     first = text.partition("\n")[0].rpartition(" - ")[2] or type(error).__name__
     return ": ".join((*(endpoint.groups() if endpoint else ()), causes[-1] if causes else first))

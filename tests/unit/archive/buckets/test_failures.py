@@ -92,13 +92,16 @@ class Refusal(NamedTuple):
     request: str
     status: int
     code: str
+    details: str = ""
 
 
 class Handler(BaseHTTPRequestHandler):
     def serve(self):
         self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        request, status, code = self.server.refusal
+        request, status, code, details = self.server.refusal
         body = f"<Error><Code>{code}</Code><Message>The reason.\nRequestId:1</Message></Error>"
+        if details:
+            body = f"<Error><Code>{code}</Code><Message>A phrase.</Message><Details>{details}</Details></Error>"
         kind, query = "application/xml", self.path.partition("?")[2]
         is_part = "partNumber" in query or "blockid" in query
         if query.startswith("uploads"):
@@ -166,6 +169,14 @@ def test_a_response_gives_the_same_error_in_each_request(server, bucket, cloud, 
         if type(error) is not kind or text not in str(error) or "\n" in str(error):
             wrong[request] = error
     assert not wrong
+
+
+@pytest.mark.parametrize("code", ["AccessDenied", "RetentionPolicyNotMet"])
+def test_googles_details_are_shown(server, bucket, code):
+    """They name the missing permission, the account, or the end of a retention."""
+    for request in ("list", "get", "put", "complete", "delete"):
+        server.refusal = Refusal(request, 403, code, "The account lacks a permission.")
+        assert str(error_of(request, bucket("gs"))).endswith(f"{code}: A phrase. The account lacks a permission.")
 
 
 @pytest.mark.parametrize(("cloud", "code"), [("s3", "NoSuchKey"), ("gs", "NoSuchKey"), ("az", "BlobNotFound")])
