@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import zlib
 from collections import deque
 from struct import Struct
 from typing import TYPE_CHECKING, Final, Protocol
+
+from actcd.core.gunzip import gunzip
 
 if TYPE_CHECKING:
     from actcd.client.http2 import Connection
@@ -15,7 +16,6 @@ CALL_WINDOW_BYTES: Final = 4 << 20
 """Unread bytes per call before the server has to wait."""
 PREFIX: Final = Struct(">BI")
 """Compressed flag and length before each gRPC message."""
-_GZIP_WINDOW: Final = 16 + zlib.MAX_WBITS
 
 
 class Inbox(Protocol):
@@ -142,7 +142,7 @@ class Call:
 
     def _take_message(self, message: bytes, bytes_max: int) -> None:
         if self._is_compressed:
-            message = zlib.decompressobj(_GZIP_WINDOW).decompress(message, bytes_max + 1)
+            message = gunzip(message, bytes_max)
             if len(message) > bytes_max:
                 raise TooLargeError(f"received message larger than max ({bytes_max})")
         self.messages.append(message)

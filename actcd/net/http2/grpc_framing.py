@@ -12,14 +12,13 @@ from functools import lru_cache
 from struct import Struct
 from typing import Final
 
+from actcd.core.gunzip import gunzip
 from actcd.net.http2 import frames
 from actcd.net.http2.headers import encode_literal
 from actcd.net.rpc import OK, Code, Status, message_too_large
 
 MESSAGE_PREFIX: Final = Struct(">BI")
 """Prefix of every message: compression flag and length."""
-
-_GZIP_WINDOW: Final = 16 + zlib.MAX_WBITS
 
 STATUS_MESSAGE_BYTES_MAX: Final = 4096
 """Longest encoded status message.  Longer ones are truncated, because clients reject trailers above some 8 KiB."""
@@ -95,16 +94,13 @@ class MessageReader:
     def _decompress(self, message: bytes) -> bytes:
         if self._encoding in {"", "identity"}:
             raise _internal("grpc: compressed flag set with identity or empty encoding")
-        inflater = zlib.decompressobj(_GZIP_WINDOW)
         try:
-            plain = inflater.decompress(message, self._message_bytes_max + 1)
+            plain = gunzip(message, self._message_bytes_max)
         except zlib.error as error:
             raise _internal(f"grpc: failed to read decompressed data: {error}") from error
         if len(plain) > self._message_bytes_max:
             text = f"grpc: received message after decompression larger than max {self._message_bytes_max}"
             raise MessageFaultError(Status(Code.RESOURCE_EXHAUSTED, text))
-        if not inflater.eof:
-            raise _internal("grpc: failed to read decompressed data: unexpected EOF")
         return plain
 
 

@@ -76,6 +76,23 @@ def test_too_large_messages_end_their_call(sent: bytes) -> None:
     assert call.outcome.code == RESOURCE_EXHAUSTED
 
 
+@pytest.mark.parametrize("packed", [gzip.compress(b"x") * 2, gzip.compress(b"x")[:-1]], ids=["two members", "torn"])
+def test_no_part_of_a_compressed_response_is_delivered(packed):
+    connection = greeted()
+    call = connection.start(b"", b"", last=True)
+    with pytest.raises(WireError, match="cannot decompress"):
+        connection.receive(data(call, message(packed, compressed=1)))
+    assert call.take() is None
+
+
+def test_a_compressed_response_may_have_exactly_the_largest_size():
+    connection = Connection(LIMITS._replace(message_bytes_max=40))
+    connection.receive(frames.settings_frame({}))
+    call = connection.start(b"", b"", last=True)
+    connection.receive(data(call, message(gzip.compress(bytes(40)), compressed=1)))
+    assert call.take() == bytes(40)
+
+
 def test_calls_wait_for_the_servers_limit() -> None:
     """The second begins when the first is over."""
     connection = greeted(max_concurrent_streams=1)

@@ -188,6 +188,12 @@ BAD_MESSAGES: dict[str, tuple[bytes, str, Code, str]] = {
         Code.INTERNAL,
         "grpc: failed to read decompressed data: unexpected EOF",
     ),
+    "two gzip members": (
+        gzipped(gzip.compress(b"x") * 2),
+        "gzip",
+        Code.INTERNAL,
+        "grpc: failed to read decompressed data: data after the first gzip member",
+    ),
     "unknown flag": (b"\x02\0\0\0\0", "gzip", Code.INTERNAL, "grpc: received unexpected payload format 2"),
 }
 
