@@ -97,7 +97,7 @@ test-threads: compiled ## test-e2e with a thread for each actor (dispatcher: thr
 test-grpcio: compiled ## test-e2e with the settings of config/threads-grpcio.yaml
 	ACTCD_TEST_DISPATCHER=threads ACTCD_TEST_ENGINE=grpcio $(PYTEST) $(PARALLEL) 4 --suite=e2e
 
-test-reference: compiled reference ## comparisons and mixed clusters with etcd 3.4 to 3.7
+test-reference: compiled reference build/h2spec/h2spec ## comparisons and mixed clusters with etcd 3.4 to 3.7, and h2spec
 	$(PYTEST) $(PARALLEL) 4 --suite=reference
 
 test-upgrade: compiled ## data, archives and programs of the previous release; rolling upgrades and rollbacks
@@ -337,6 +337,9 @@ reference/%/etcd: tools/reference/%/go.mod tools/reference/%/go.sum
 
 # Takes ten minutes on two processors.
 reference/kubernetes/kube-apiserver: tests/interop/kubernetes/go.mod
+	go -C $(<D) build -ldflags='-s -w' -o $(abspath $(@D))/ tool
+
+build/h2spec/h2spec: tools/h2spec/go.mod tools/h2spec/go.sum
 	go -C $(<D) build -ldflags='-s -w' -o $(abspath $(@D))/ tool
 
 build/programs/bin/patroni:

@@ -146,6 +146,7 @@ nav:
           - internals/mvcc.md
           - internals/resources.md
           - internals/disks.md
+          - internals/http2.md
           - internals/grpcio.md
       - A cluster:
           - internals/raft-loop.md

@@ -35,7 +35,7 @@ jobs:
           sudo rm -rf /usr/local/lib/android /usr/share/dotnet  # the check needs their space
           printf '#!/bin/sh\nexit 101\n' | sudo install /dev/stdin /usr/sbin/policy-rc.d  # start no services
           sudo apt-get update
-          sudo apt-get install --yes age btrfs-progs debian-archive-keyring debootstrap etcd-client etcd-discovery etcd-server haproxy libleveldb-dev nginx prometheus rsync strace
+          sudo apt-get install --yes age btrfs-progs debian-archive-keyring debootstrap etcd-client etcd-discovery etcd-server haproxy libleveldb-dev nghttp2-client nghttp2-proxy nginx prometheus rsync strace
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0  # Ubuntu forbids user namespaces by default
           chmod o+x "$HOME"  # PostgreSQL runs as another user
       - run: make .venv/dev.stamp reference/kubernetes/kube-apiserver

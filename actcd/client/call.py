@@ -55,6 +55,7 @@ class Call:
         "held_bytes",
         "id",
         "is_partial",
+        "is_sent",
         "messages",
         "outcome",
         "owed_bytes",
@@ -84,6 +85,8 @@ class Call:
         self.send_window = 0
         self.unsent = bytearray()
         self.unsent_end = False
+        self.is_sent = False
+        """Whether the end of the requests is in the connection's output."""
 
     @property
     def is_ready(self) -> bool:

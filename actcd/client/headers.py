@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
 FIELDS_BYTES_MAX: Final = 15_000
-"""Total size of a program's headers.  With the client's own, they fit into one frame."""
+"""Total size of a program's headers.  With the client's own, they stay below 16 KiB, a common limit of servers."""
 _RESERVED: Final = frozenset(("connection", "content-length", "content-type", "hasleader", "host", "te", "user-agent"))
 _BY_HTTP_STATUS: Final = {"400": 13, "401": 16, "403": 7, "404": 12} | dict.fromkeys(
     ("429", "502", "503", "504"), UNAVAILABLE
@@ -62,7 +62,8 @@ def _string(text: str) -> bytes:
 def read_block(block: bytes) -> tuple[bool, Outcome]:
     """Return whether *block* refuses the call, and the outcome if it is the last one; raises WireError."""
     fields = _decode(block)
-    return fields.get(b":status", b"200") != b"200", _outcome(fields)
+    status = fields.get(b":status", b"200")
+    return status != b"200" and not status.startswith(b"1"), _outcome(fields)  # 1xx precedes the response
 
 
 def _decode(block: bytes) -> dict[bytes, bytes]:

@@ -44,11 +44,14 @@ CANCEL: Final = 8
 
 FRAME_BYTES_MAX: Final = 16_384
 """Payload of the largest frame that either side may send without asking."""
+TABLE_BYTES_DEFAULT: Final = 4096
 WINDOW_BYTES_DEFAULT: Final = 65_535
 WINDOW_BYTES_MAX: Final = 0x7FFF_FFFF
 BLOCKS_MAX: Final = 256
 """Maximum number of decoded header blocks that a connection caches."""
 
+_EMPTY_TABLE: Final = b"\x20"
+"""HPACK's update of the table's size to 0."""
 _HEAD: Final = Struct(">IBI")
 """Length (24 bits) and type of a frame, flags, stream id."""
 _HEAD_AND_PREFIX: Final = Struct(">IBIBI")
@@ -98,6 +101,8 @@ class Connection:
         self._call_window_bytes = WINDOW_BYTES_DEFAULT
         self._send_window = WINDOW_BYTES_DEFAULT
         self._received_bytes = 0
+        self._owes_table_size = False
+        """Whether the server has reduced its table.  We use none, but must confirm it (RFC 7541, section 4.2)."""
         self._blocks: dict[bytes, tuple[bool, Outcome]] = {}
         """Decoded header blocks: whether each refuses the call, and the outcome if it is the last one."""
         self._unfinished: tuple[int, int, bytes] | None = None
@@ -130,6 +135,7 @@ class Connection:
         if call.id and size <= FRAME_BYTES_MAX and size <= self._send_window and size <= call.send_window:
             self._send_window -= size
             call.send_window -= size
+            call.is_sent = last
             head = _HEAD.pack(size << 8 | DATA, END_STREAM if last else 0, call.id)
             self.output.append(head + PREFIX.pack(0, len(message)) + message)
         else:
@@ -152,10 +158,8 @@ class Connection:
     def cancel(self, call: Call) -> None:
         """End *call* in any state; its outcome is CANCELLED unless it has one."""
         if call.outcome is None:
-            if call.id:
-                self.has_given_up = True
-                self.output.append(_RESET.pack(4 << 8 | RST_STREAM, 0, call.id, CANCEL))
-            self._end(call, CANCELLED)
+            self.has_given_up |= bool(call.id)
+            self._end(call, CANCELLED, resets=bool(call.id))
 
     def grant(self, call: Call) -> None:
         """Extend the flow control window by the received bytes, if they are many and the reader keeps up."""
@@ -263,13 +267,12 @@ class Connection:
         except zlib.error as error:
             raise WireError(f"cannot decompress a message: {error}") from error
         except TooLargeError as error:
-            self.output.append(_RESET.pack(4 << 8 | RST_STREAM, 0, call.id, CANCEL))
-            self._end(call, Outcome(RESOURCE_EXHAUSTED, str(error)))
+            self._end(call, Outcome(RESOURCE_EXHAUSTED, str(error)), resets=True)
             return
         if call.messages:
             call.deliver()
         if flags & END_STREAM:
-            self._end(call, Outcome(INTERNAL, "the server ended the call without a status"))
+            self._end(call, Outcome(INTERNAL, "the server ended the call without a status"), resets=not call.is_sent)
         elif call.owed_bytes >= CALL_WINDOW_BYTES // 4:
             self.grant(call)
 
@@ -290,10 +293,11 @@ class Connection:
             return
         is_failure, outcome = meaning
         if flags & END_STREAM:
-            self._end(call, outcome)
+            if call.is_partial and not outcome.code:
+                outcome = Outcome(INTERNAL, "the server ended the call within a message")
+            self._end(call, outcome, resets=not call.is_sent)
         elif is_failure:
-            self._end(call, outcome)
-            self.output.append(_RESET.pack(4 << 8 | RST_STREAM, 0, stream_id, CANCEL))
+            self._end(call, outcome, resets=True)
 
     def _control(self, kind: int, flags: int, stream_id: int, payload: bytes) -> None:
         if (kind in {WINDOW_UPDATE, RST_STREAM} and len(payload) != 4) or (kind == GOAWAY and len(payload) < 8):
@@ -325,6 +329,8 @@ class Connection:
         for name, value in _SETTING.iter_unpack(payload[: len(payload) // 6 * 6]):
             if name == MAX_CONCURRENT_STREAMS:
                 self._calls_max = value
+            elif name == HEADER_TABLE_SIZE and value < TABLE_BYTES_DEFAULT:
+                self._owes_table_size = True
             elif name == INITIAL_WINDOW_SIZE:
                 for call in self.calls.values():
                     call.send_window += value - self._call_window_bytes
@@ -368,7 +374,7 @@ class Connection:
             self._send_window -= size
             call.send_window -= size
             if is_last:
-                call.unsent_end = False
+                call.unsent_end, call.is_sent = False, True
 
     def _begin(self, call: Call) -> None:
         if not self.calls and not self._awaits_input:
@@ -379,7 +385,13 @@ class Connection:
         self.is_open = stream_id < 0x7FFF_FFFD
         self.calls[stream_id] = call
         call.id, call.send_window = stream_id, self._call_window_bytes
-        self.output.append(_HEAD.pack(len(call.block) << 8 | HEADERS, END_HEADERS, stream_id) + call.block)
+        kind, block = HEADERS, call.block
+        if self._owes_table_size:
+            block, self._owes_table_size = _EMPTY_TABLE + block, False
+        while len(block) > FRAME_BYTES_MAX:
+            self.output.append(_HEAD.pack(FRAME_BYTES_MAX << 8 | kind, 0, stream_id) + block[:FRAME_BYTES_MAX])
+            kind, block = CONTINUATION, block[FRAME_BYTES_MAX:]
+        self.output.append(_HEAD.pack(len(block) << 8 | kind, END_HEADERS, stream_id) + block)
 
     def _begin_waiting(self) -> None:
         while self._waiting and self.is_open and len(self.calls) < self._calls_max:
@@ -388,7 +400,10 @@ class Connection:
                 self._begin(call)
                 self._send_data(call)
 
-    def _end(self, call: Call, outcome: Outcome) -> None:
+    def _end(self, call: Call, outcome: Outcome, *, resets: bool = False) -> None:
+        """The caller *resets* a stream that is open in any direction, because it counts towards the server's limit."""
+        if resets:
+            self.output.append(_RESET.pack(4 << 8 | RST_STREAM, 0, call.id, CANCEL))
         call.outcome = outcome
         call.unsent.clear()
         call.unsent_end = False

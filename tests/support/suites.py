@@ -17,7 +17,7 @@ MARKS = {
     "archive": "needs an object store, or tests archives for minutes",
     "client": "tests the Python client as it is deployed",
     "upgrade": "needs the previous release of actcd from git's history",
-    "reference": "needs another etcd than 3.5.1, or Go's raft",
+    "reference": "needs another etcd than 3.5.1, Go's raft, or h2spec",
     "extended": "is too slow for each change, or needs a program of the system",
     "e2e": "starts processes on loopback",
 }

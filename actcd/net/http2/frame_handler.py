@@ -1,6 +1,6 @@
 """Handles each kind of frame off the hot path (RFC 9113, section 6), also on closed streams.
 
-Violations that grpc-go's server tolerates are tolerated, too, because proxies and clients are tested only with that.
+Harmless violations that grpc-go's server tolerates are tolerated, too; docs/internals/http2.md lists them.
 Owns the receiving half of a connection: header blocks, receive windows and flood protection.
 """
 

@@ -30,11 +30,13 @@ PADDED: Final = 0x8
 PRIORITIZED: Final = 0x20
 
 PAYLOAD_BYTES_DEFAULT: Final = 16_384
+PAYLOAD_BYTES_MAX: Final = 0xFFFFFF
 WINDOW_BYTES_DEFAULT: Final = 65_535
 WINDOW_BYTES_MAX: Final = 0x7FFFFFFF
 STREAM_ID_MAX: Final = 0x7FFFFFFF
 
 SETTINGS_HEADER_TABLE_SIZE: Final = 1
+SETTINGS_ENABLE_PUSH: Final = 2
 SETTINGS_MAX_CONCURRENT_STREAMS: Final = 3
 SETTINGS_INITIAL_WINDOW_SIZE: Final = 4
 SETTINGS_MAX_FRAME_SIZE: Final = 5
@@ -144,7 +146,7 @@ def parse_uint31(payload: bytes) -> int:
 def parse_settings(payload: bytes) -> list[tuple[int, int]]:
     """Decode a SETTINGS payload, in order; unknown identifiers are kept for the caller to ignore.
 
-    Raises ConnectionFaultError for a bad length and for an initial window that RFC 9113, section 6.5.2 forbids.
+    Raises ConnectionFaultError for a bad length and for values that RFC 9113, section 6.5.2 forbids.
     """
     if len(payload) % _SETTING.size:
         raise ConnectionFaultError(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS of a wrong length")
@@ -152,6 +154,10 @@ def parse_settings(payload: bytes) -> list[tuple[int, int]]:
     for name, value in settings:
         if name == SETTINGS_INITIAL_WINDOW_SIZE and value > WINDOW_BYTES_MAX:
             raise ConnectionFaultError(ErrorCode.FLOW_CONTROL_ERROR, "INITIAL_WINDOW_SIZE too large")
+        if name == SETTINGS_MAX_FRAME_SIZE and not PAYLOAD_BYTES_DEFAULT <= value <= PAYLOAD_BYTES_MAX:
+            raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "MAX_FRAME_SIZE out of range")
+        if name == SETTINGS_ENABLE_PUSH and value > 1:
+            raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "ENABLE_PUSH neither 0 nor 1")
     return settings
 
 

@@ -91,6 +91,8 @@ class HeaderDecoder:
             first = block[position]
             start = position
             if first & 0xE0 == 0x20:
+                if size_bytes:
+                    raise _compression_error("table size after a field")
                 position = self._resize(block, position)
                 changed_table = resized_table = True
                 continue

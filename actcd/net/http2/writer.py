@@ -136,12 +136,16 @@ class ConnectionWriter:
             if increment == 0:
                 raise ConnectionFaultError(ErrorCode.PROTOCOL_ERROR, "WINDOW_UPDATE with an increment of 0")
             self.send_window += increment
+            if self.send_window > frames.WINDOW_BYTES_MAX:
+                raise ConnectionFaultError(ErrorCode.FLOW_CONTROL_ERROR, "the connection's window overflows")
             return
         stream = self.streams.get(stream_id)
         if increment == 0:
             raise StreamFaultError(ErrorCode.PROTOCOL_ERROR, "WINDOW_UPDATE with an increment of 0")
         if stream is not None:
             stream.window_delta += increment
+            if self.initial_window + stream.window_delta > frames.WINDOW_BYTES_MAX:
+                raise StreamFaultError(ErrorCode.FLOW_CONTROL_ERROR, "the stream's window overflows")
             if stream.queue:
                 self.enqueue(stream)
 
@@ -151,13 +155,13 @@ class ConnectionWriter:
         # attack.
         for name, value in dict(settings).items():
             if name == frames.SETTINGS_MAX_FRAME_SIZE:
-                # Every peer accepts frames of the default size.  Larger messages alternate with others.
-                self.frame_bytes_max = min(max(value, frames.PAYLOAD_BYTES_DEFAULT), WRITE_BYTES_MAX)
+                self.frame_bytes_max = min(value, WRITE_BYTES_MAX)  # larger messages alternate with others
             elif name == frames.SETTINGS_INITIAL_WINDOW_SIZE:
                 self._change_initial_window(value)
-            elif name == frames.SETTINGS_HEADER_TABLE_SIZE and value < _TABLE_BYTES_DEFAULT:
-                self._write()  # these frames precede the acknowledgement
-                self._owes_table_size = True
+        # A smaller table counts even if a later value restores its size.
+        if any(name == frames.SETTINGS_HEADER_TABLE_SIZE and value < _TABLE_BYTES_DEFAULT for name, value in settings):
+            self._write()  # these frames precede the acknowledgement
+            self._owes_table_size = True
         self._update_small_bytes_max()
 
     def _change_initial_window(self, size: int) -> None:

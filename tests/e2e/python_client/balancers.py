@@ -1,4 +1,4 @@
-"""Load balancers in front of members: nginx and HAProxy with their default limits, and a TCP relay with faults."""
+"""Load balancers: nginx, HAProxy and nghttpx with their default limits, and a TCP relay with faults."""
 
 import os
 import select
@@ -40,20 +40,28 @@ def _haproxy(folder, port, targets, idle_s, mode="http"):
     return ["-db", "-f", f"{folder}/conf"]
 
 
+def _nghttpx(folder, port, targets):
+    listeners = [f"--frontend=127.0.0.1,{port};no-tls"]
+    listeners += [f"--backend={each.replace(':', ',')};;proto=h2" for each in targets]
+    return ["--conf=/dev/null", "--single-process", f"--errorlog-file={folder}/log", *listeners]
+
+
 @contextmanager
-def balancer(kind, folder, targets, idle_s=60):
-    """Run nginx, haproxy or haproxy-tcp in front of *targets*, and yield its endpoint."""
+def balancer(kind, folder, targets, idle_s=60, flags=()):
+    """Run nginx, nghttpx, haproxy or haproxy-tcp in front of *targets*, and yield its endpoint."""
     name, _, mode = kind.partition("-")
     program = shutil.which(name, path=f"{os.environ['PATH']}:/usr/sbin")
     if program is None:
-        pytest.skip(f"needs Debian's package {name}")
+        pytest.skip(f"needs Debian's package {name.replace('nghttpx', 'nghttp2-proxy')}")
     with closing(reserve_port()) as reservation:
         port = reservation.getsockname()[1]
         if name == "nginx":
             arguments = _nginx(folder, port, targets, idle_s)
+        elif name == "nghttpx":
+            arguments = _nghttpx(folder, port, targets)
         else:
             arguments = _haproxy(folder, port, targets, idle_s, mode or "http")
-        with subprocess.Popen([program, *arguments], stdout=subprocess.DEVNULL) as process:
+        with subprocess.Popen([program, *arguments, *flags], stdout=subprocess.DEVNULL) as process:
 
             def listens():
                 assert process.poll() is None, f"{name} has ended"

@@ -93,6 +93,56 @@ def test_a_compressed_response_may_have_exactly_the_largest_size():
     assert call.take() == bytes(40)
 
 
+@pytest.mark.parametrize(("size", "update"), [(4096, b""), (4095, b"\x20"), (0, b"\x20")])
+def test_a_smaller_table_is_confirmed_in_the_next_block(size, update):
+    connection = greeted(header_table_size=size)
+    for stream_id, block in ((1, update + b"\x83"), (3, b"\x83")):
+        connection.start(b"\x83", None, last=False)
+        assert connection.take_output() == frames.frame(frames.HEADERS, frames.END_HEADERS, stream_id, block)
+
+
+def test_a_block_that_exceeds_a_frame_is_continued():
+    connection, full = greeted(), bytes(frames.PAYLOAD_BYTES_DEFAULT)
+    connection.start(full, None, last=False)
+    assert connection.take_output() == frames.frame(frames.HEADERS, frames.END_HEADERS, 1, full)
+    connection.start(full * 2 + b"x", None, last=False)
+    assert connection.take_output() == (
+        frames.frame(frames.HEADERS, 0, 3, full)
+        + frames.frame(frames.CONTINUATION, 0, 3, full)
+        + frames.frame(frames.CONTINUATION, frames.END_HEADERS, 3, b"x")
+    )
+
+
+@pytest.mark.parametrize("size", [1, 20_000])
+@pytest.mark.parametrize("client_has_ended", [False, True])
+@pytest.mark.parametrize("server_has_ended", [False, True])
+def test_an_open_stream_is_reset_before_a_waiting_call_takes_its_place(size, client_has_ended, server_has_ended):
+    connection = greeted(max_concurrent_streams=1)
+    call = connection.start(b"", bytes(size), last=client_has_ended)
+    connection.start(b"", None, last=False)
+    connection.take_output()
+    connection.receive(headers(call, (":status", "503"), last=server_has_ended))
+    reset = b"" if client_has_ended and server_has_ended else frames.reset_frame(1, http2.CANCEL)
+    assert connection.take_output() == reset + frames.frame(frames.HEADERS, frames.END_HEADERS, 3, b"")
+
+
+def test_an_interim_response_does_not_end_a_call():
+    connection = greeted()
+    call = connection.start(b"", b"", last=True)
+    connection.receive(
+        headers(call, (":status", "103")) + headers(call, (":status", "200")) + data(call, message(b"a"))
+    )
+    assert (call.take(), call.outcome) == (b"a", None)
+
+
+@pytest.mark.parametrize(("status", "code"), [("0", 13), ("14", 14)])
+def test_a_call_that_ends_within_a_message_has_failed(status, code):
+    connection = greeted()
+    call = connection.start(b"", b"", last=True)
+    connection.receive(data(call, message(b"ab")[:-1]) + headers(call, ("grpc-status", status), last=True))
+    assert call.outcome.code == code
+
+
 def test_calls_wait_for_the_servers_limit() -> None:
     """The second begins when the first is over."""
     connection = greeted(max_concurrent_streams=1)

@@ -163,8 +163,8 @@ def test_the_cache_is_bounded_and_follows_the_table() -> None:
     assert b"\xbe" not in memory.whole
 
 
-def test_a_table_size_update_after_a_field_is_applied():
+def test_a_table_size_update_after_a_field_is_refused():
     decoder = HeaderDecoder(LIMIT)
-    assert decoder.decode(b"\x40\x01a\x011\x20\x82").fields == [(b"a", b"1"), (b":method", b"GET")]
-    with pytest.raises(ConnectionFaultError, match="outside the tables"):
+    assert decoder.decode(b"\x20\x21\x82").fields == [(b":method", b"GET")]
+    with pytest.raises(ConnectionFaultError, match="after a field"):
         decoder.decode(b"\xbe")

@@ -24,6 +24,7 @@ from tests.unit.net.harness import GRPC_HEADERS, Frame, FrameClient, World, data
 
 PREFACE = frames.PREFACE
 SETTINGS = frames.settings_frame({})
+WINDOW_ROOM = frames.WINDOW_BYTES_MAX - frames.WINDOW_BYTES_DEFAULT
 
 
 def uint32(number: int) -> bytes:
@@ -168,6 +169,12 @@ CONNECTION_FAULTS: dict[str, tuple[bytes, ErrorCode]] = {
         ErrorCode.FRAME_SIZE_ERROR,
     ),
     "INITIAL_WINDOW_SIZE 2^31": (frames.settings_frame({4: 1 << 31}), ErrorCode.FLOW_CONTROL_ERROR),
+    "ENABLE_PUSH 2": (frames.settings_frame({2: 2}), ErrorCode.PROTOCOL_ERROR),
+    "MAX_FRAME_SIZE too small": (frames.settings_frame({5: 16_383}), ErrorCode.PROTOCOL_ERROR),
+    "MAX_FRAME_SIZE too large": (frames.settings_frame({5: 1 << 24}), ErrorCode.PROTOCOL_ERROR),
+    # The response to the first call has used 6 bytes.
+    "connection window overflow": (frames.window_update_frame(0, WINDOW_ROOM + 7), ErrorCode.FLOW_CONTROL_ERROR),
+    "table size after a field": (frame(frames.HEADERS, END_HEADERS, 5, b"\x82\x20"), ErrorCode.COMPRESSION_ERROR),
     "PUSH_PROMISE": (frame(frames.PUSH_PROMISE, 0, 1, bytes(4)), ErrorCode.PROTOCOL_ERROR),
     "PING on a stream": (frame(frames.PING, 0, 1, bytes(8)), ErrorCode.PROTOCOL_ERROR),
     "PING of a wrong length": (frame(frames.PING, 0, 0, bytes(7)), ErrorCode.FRAME_SIZE_ERROR),
@@ -215,11 +222,11 @@ TOLERATED = {
     "DATA on an idle stream": frame(frames.DATA, 0, 5, b"x"),
     "RST_STREAM on an idle stream": frame(frames.RST_STREAM, 0, 5, bytes(4)),
     "WINDOW_UPDATE on an idle stream": frame(frames.WINDOW_UPDATE, 0, 5, uint32(1)),
-    "ENABLE_PUSH 2": frames.settings_frame({2: 2}),
-    "MAX_FRAME_SIZE 0": frames.settings_frame({5: 0}),
-    "MAX_FRAME_SIZE too large": frames.settings_frame({5: 1 << 24}),
-    "connection window overflow": frame(frames.WINDOW_UPDATE, 0, 0, uint32(frames.WINDOW_BYTES_MAX)),
-    "stream window overflow": frame(frames.WINDOW_UPDATE, 0, 1, uint32(frames.WINDOW_BYTES_MAX)),
+    "ENABLE_PUSH 1": frames.settings_frame({2: 1}),
+    "the smallest MAX_FRAME_SIZE": frames.settings_frame({5: 16_384}),
+    "the largest MAX_FRAME_SIZE": frames.settings_frame({5: (1 << 24) - 1}),
+    "the largest window of the connection": frames.window_update_frame(0, WINDOW_ROOM),
+    "the largest window of a stream": frames.window_update_frame(1, WINDOW_ROOM),
     "overflow by SETTINGS": frames.window_update_frame(1, 9) + frames.settings_frame({4: frames.WINDOW_BYTES_MAX}),
 }
 
@@ -255,6 +262,15 @@ def test_a_cached_block_fills_the_table_after_that_has_grown():
         assert client.outcome(2 * number + 1)[1]["grpc-status"] == "0"
 
 
+@pytest.mark.parametrize(("sizes", "is_confirmed"), [([4096], False), ([4095], True), ([0, 4096], True)])
+def test_a_smaller_table_is_confirmed_in_the_next_block(sizes, is_confirmed):
+    client = FrameClient()
+    client.feed(frame(frames.SETTINGS, 0, 0, b"".join(b"\0\1" + uint32(size) for size in sizes)))
+    client.feed(client.headers(1), data(1, b"x"))
+    blocks = [each.payload for each in client.received() if each.kind == frames.HEADERS]
+    assert [block[0] == 0x20 for block in blocks] == [is_confirmed, False]
+
+
 def test_first_frame_must_be_settings() -> None:
     """Section 3.4."""
     client = FrameClient(greet=False)
@@ -267,6 +283,7 @@ def test_first_frame_must_be_settings() -> None:
 STREAM_FAULTS: dict[str, tuple[list[bytes], ErrorCode]] = {
     "PRIORITY of a wrong length": ([frame(frames.PRIORITY, 0, 1, bytes(4))], ErrorCode.FRAME_SIZE_ERROR),
     "WINDOW_UPDATE with an increment of 0": ([frame(frames.WINDOW_UPDATE, 0, 1, bytes(4))], ErrorCode.PROTOCOL_ERROR),
+    "window overflow": ([frames.window_update_frame(1, WINDOW_ROOM + 1)], ErrorCode.FLOW_CONTROL_ERROR),
     "DATA after END_STREAM": ([data(1, b""), data(1, b"")], ErrorCode.STREAM_CLOSED),
     "HEADERS after END_STREAM": (
         [data(1, b""), frame(frames.HEADERS, END_HEADERS | END_STREAM, 1, b"")],
