@@ -13,9 +13,9 @@ from urllib.parse import urlsplit
 from actcd.net.dialing import connect_async
 from actcd.net.event_loop import drop_tracebacks
 from actcd.net.http1.chunks import LAST_CHUNK, BodyFault, chunk
+from actcd.net.http1.response_reader import ResponseReader
 from actcd.net.http_proxy import DIRECT, Proxies, connect_proxy, tunnel_async
 from actcd.net.rafthttp.causes import cause_after_handshake, cause_of
-from actcd.net.rafthttp.response import ResponseReader
 from actcd.net.tls.context import TlsConfigurationError
 
 if TYPE_CHECKING:

@@ -14,9 +14,9 @@ from collections import deque
 from typing import TYPE_CHECKING, Final, override
 
 from actcd.net.http1.chunks import BodyFault
+from actcd.net.http1.response_reader import ResponseReader
 from actcd.net.rafthttp.client import ANSWER_BYTES_MAX, Answer
 from actcd.net.rafthttp.headers import PIPELINING
-from actcd.net.rafthttp.response import ResponseReader
 
 if TYPE_CHECKING:
     from collections.abc import Callable

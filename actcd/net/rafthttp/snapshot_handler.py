@@ -11,9 +11,9 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final, Protocol, override
 
 from actcd.core.raft.messages import Message, MessageType
+from actcd.net.http1.body import BodyReader
 from actcd.net.http1.chunks import BodyFault
 from actcd.net.http1.status_lines import PHRASES
-from actcd.net.rafthttp.body import BodyReader
 from actcd.net.rafthttp.stream_codec import MessageDecoder
 
 if TYPE_CHECKING:

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Final, override
 
 from actcd.core.secret import shown_beginning
 from actcd.net.http1.chunks import BodyFault, chunk
+from actcd.net.http1.response_reader import ResponseReader
 from actcd.net.rafthttp.causes import cause_of
-from actcd.net.rafthttp.response import ResponseReader
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

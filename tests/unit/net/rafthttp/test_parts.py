@@ -12,12 +12,12 @@ from hypothesis import strategies as st
 
 from actcd.core.raft.messages import ConfState, Message, MessageType, Snapshot, SnapshotMetadata
 from actcd.core.types import Index, MemberId, Term
+from actcd.net.http1.body import BodyReader
 from actcd.net.http1.chunks import BodyFault, chunk
 from actcd.net.http1.parser import Head
-from actcd.net.rafthttp.body import BodyReader
+from actcd.net.http1.response_reader import ResponseReader
 from actcd.net.rafthttp.headers import CLUSTER_ID_MISMATCH, INCOMPATIBLE_VERSION, Identity, member_id_in
 from actcd.net.rafthttp.messages import EntryEncoder
-from actcd.net.rafthttp.response import ResponseReader
 from actcd.net.rafthttp.snapshot_handler import UNSYNCED_BYTES_MAX, SnapshotHandler
 from actcd.net.rafthttp.stream_codec import MessageEncoder
 

@@ -12,8 +12,8 @@ from functools import lru_cache
 from typing import Final
 
 from actcd.core.secret import shown_beginning, shown_part
+from actcd.net.http1.body import BodyReader
 from actcd.net.http1.chunks import BodyFault
-from actcd.net.rafthttp.body import BodyReader
 
 HEAD_BYTES_MAX: Final = 64 * 1024
 _BODILESS: Final = frozenset({204, 304})
