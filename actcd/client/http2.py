@@ -401,7 +401,7 @@ class Connection:
                 self._send_data(call)
 
     def _end(self, call: Call, outcome: Outcome, *, resets: bool = False) -> None:
-        """The caller *resets* a stream that is open in any direction, because it counts towards the server's limit."""
+        """End *call*.  The caller *resets* a stream that is open in any direction, or the server still counts it."""
         if resets:
             self.output.append(_RESET.pack(4 << 8 | RST_STREAM, 0, call.id, CANCEL))
         call.outcome = outcome

@@ -167,4 +167,4 @@ def test_a_table_size_update_after_a_field_is_refused():
     decoder = HeaderDecoder(LIMIT)
     assert decoder.decode(b"\x20\x21\x82").fields == [(b":method", b"GET")]
     with pytest.raises(ConnectionFaultError, match="after a field"):
-        decoder.decode(b"\xbe")
+        decoder.decode(b"\x82\x20")
