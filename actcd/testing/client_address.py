@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple, Self, override
 
 from actcd.client import Client
 from actcd.net.accepting import accept_connections, cancel_and_wait
-from actcd.proxy.tcpproxy.tcp_proxy import pass_on
+from actcd.proxy.tcpproxy.forwarding import pass_on
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -15,20 +15,16 @@ from typing import TYPE_CHECKING, NamedTuple
 from actcd.config.durations import format_duration
 from actcd.net.accepting import accept_connections, cancel_and_wait
 from actcd.net.dialing import connect_async
-from actcd.net.event_loop import drop_tracebacks
 from actcd.net.lingering_close import unmapped
-from actcd.net.undelivered import is_stalled, reset_at_close
+from actcd.proxy.tcpproxy.forwarding import pass_on
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     import structlog
 
     from actcd.proxy.tcpproxy.remotes import Remote, Remotes
 
 DIAL_TIMEOUT_S = 5.0
 FIRST_RETRY_S = 0.5
-PIECE_BYTES_MAX = 1 << 16
 
 
 class Ends(NamedTuple):
@@ -140,47 +136,6 @@ class TcpProxy:
             else:
                 remote.is_active = True
                 self._logger.info("activated", address=remote.address)
-
-
-async def pass_on(here: socket.socket, there: socket.socket) -> None:
-    """Forward data in both directions, each until its end; return when both have ended or one has failed.
-
-    Unless both have ended, the close of *there* discards the requests that it has not delivered.
-    """
-    reset_at_close(there)
-    async with asyncio.TaskGroup() as both:
-        directions = [
-            both.create_task(_pass_on(here, there, has_requests=True)),
-            both.create_task(_pass_on(there, here)),
-        ]
-        for direction in directions:
-            direction.add_done_callback(lambda done: _stop_unless(done, directions))
-    reset_at_close(there, resets=any(map(_has_failed, directions)))
-
-
-def _has_failed(direction: asyncio.Task[bool]) -> bool:
-    return direction.cancelled() or direction.exception() is not None or not direction.result()
-
-
-def _stop_unless(done: asyncio.Task[bool], directions: Sequence[asyncio.Task[bool]]) -> None:
-    if _has_failed(done):
-        for direction in directions:
-            direction.cancel()
-
-
-async def _pass_on(source: socket.socket, sink: socket.socket, *, has_requests: bool = False) -> bool:
-    """Return whether the direction reached its end without an error."""
-    loop = asyncio.get_running_loop()
-    try:
-        while data := await loop.sock_recv(source, PIECE_BYTES_MAX):
-            await loop.sock_sendall(sink, data)
-        if has_requests and is_stalled(sink):  # Go's clients give up a write with an ordinary close
-            return False
-        sink.shutdown(socket.SHUT_WR)
-    except OSError as error:
-        drop_tracebacks(error)
-        return False
-    return True
 
 
 def _ends_of(outgoing: socket.socket) -> Ends:
