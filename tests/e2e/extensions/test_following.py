@@ -89,6 +89,17 @@ def test_a_follower_of_all_keys_does_not_follow_its_cursor(node, receiver):
     assert (len(receiver.accepted), node.revision) == (1, revision + 1)
 
 
+def test_a_changed_secret_signs_the_next_request(node, receiver, tmp_path):
+    secret = tmp_path / "secret"
+    right = secret.read_text()
+    delivered(receiver, node.client.put("/w/a", ""))
+    secret.write_text("whsec_" + "A" * 32)
+    revision = node.client.put("/w/b", "")
+    wait_for(lambda: receiver.refused, WAIT_S, "the signature is wrong")
+    secret.write_text(right)
+    assert len(delivered(receiver, revision)) == 2
+
+
 def test_the_connection_is_kept_and_its_silent_end_is_no_failure(node, receiver):
     for number in range(6):
         receiver.hangs_up = number >= 3
