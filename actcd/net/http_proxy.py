@@ -77,14 +77,19 @@ def connect_through(proxy: Proxy | None, host: str, port: int, timeout_s: float)
     except OSError as error:
         raise _unreachable(proxy, error) from error
     try:
-        made.sendall(_request(proxy, host, port))
-        head = bytearray()
-        while not _is_established(proxy, head, made.recv(1)):
-            pass
+        open_tunnel(made, proxy, host, port)
     except BaseException:
         made.close()
         raise
     return made
+
+
+def open_tunnel(connected: socket.socket, proxy: Proxy, host: str, port: int) -> None:
+    """Turn a connection to *proxy* into one to *host*.  Raises OSError."""
+    connected.sendall(_request(proxy, host, port))
+    head = bytearray()
+    while not _is_established(proxy, head, connected.recv(1)):
+        pass
 
 
 async def connect_proxy(proxy: Proxy, prepare: Callable[[socket.socket], object] = lambda _: None) -> socket.socket:
@@ -129,10 +134,11 @@ def _is_established(proxy: Proxy, head: bytearray, byte: bytes) -> bool:
         raise ConnectionError(f"{proxy} sent no valid response to CONNECT")
     if not head.endswith((b"\n\r\n", b"\n\n")):
         return False
-    status = head.splitlines()[0].decode("latin-1").partition(" ")[2]
-    if status.partition(" ")[0] != "200":
+    latest = head.replace(b"\r", b"").strip().rpartition(b"\n\n")[2]  # interim responses precede it
+    status = latest.partition(b"\n")[0].decode("latin-1").partition(" ")[2]
+    if not status.startswith(("1", "2")):
         raise ConnectionError(f"{proxy} refuses the connection: {status[:100]!r}")
-    return True
+    return status.startswith("2")
 
 
 def _unreachable(proxy: Proxy, error: OSError) -> OSError:

@@ -15,4 +15,4 @@ def test_networks_ports_and_loopback_are_exempt(host, is_direct, monkeypatch):
     monkeypatch.setenv("http_proxy", "proxy:3128")
     monkeypatch.setenv("NO_PROXY", "10.0.0.0/8,.shop:80")
     connection = ReceiverConnection(f"http://{host}/", ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), 1)
-    assert connection._line.host == (host if is_direct else "proxy")
+    assert connection._hop[0] == (host if is_direct else "proxy")

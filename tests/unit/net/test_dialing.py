@@ -154,9 +154,10 @@ def test_tls_passes_through_a_tunnel_without_the_credentials(tmp_path, asker):
     assert ["Proxy-Authorization" in str(head) for head in heads] == [True, False]
 
 
-def test_a_tunnel_keeps_the_first_bytes_of_the_server():
+@pytest.mark.parametrize("head", [ESTABLISHED, b"HTTP/1.1 204\n\n", b"HTTP/1.1 102 Wait\r\n\r\n" + ESTABLISHED])
+def test_a_tunnel_keeps_the_first_bytes_of_the_server(head):
     with (
-        proxy_that_sends(ESTABLISHED + b"!") as (proxies, _),
+        proxy_that_sends(head + b"!") as (proxies, _),
         connect_through(proxies.https, "far.test", 1, 30.0) as tunnel,
     ):
         assert tunnel.recv(1) == b"!"

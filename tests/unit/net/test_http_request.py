@@ -47,6 +47,31 @@ def test_anything_but_a_whole_page_is_an_os_error(response):
         send_request("127.0.0.1", port, "/", timeout_s=WAIT_S).page()
 
 
+@pytest.mark.parametrize("bytes_max", [None, 5, 100])
+@pytest.mark.parametrize(
+    "torn",
+    [HELLO[:-1], b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n"],
+    ids=["length", "chunks"],
+)
+def test_a_torn_body_is_an_error_also_with_a_limit(torn, bytes_max):
+    with server_that_sends(torn) as port, pytest.raises(OSError, match="ended within the body"):
+        send_request("127.0.0.1", port, "/", timeout_s=WAIT_S, read_bytes_max=bytes_max)
+
+
+@pytest.mark.parametrize(
+    ("response", "expected"),
+    [
+        (b"HTTP/1.1 103 Hints\r\n\r\n" + HELLO, (200, "OK", b"hello")),
+        (b"HTTP/1.1 304 Same\r\nTransfer-Encoding: chunked\r\n\r\n", (304, "Same", b"")),
+        (b"HTTP/1.0 200 OK\r\n\r\nhello", (200, "OK", b"hello")),
+    ],
+)
+def test_the_final_response_is_returned(response, expected):
+    with server_that_sends(response) as port:
+        status, reason, _, body = send_request("127.0.0.1", port, "/", timeout_s=WAIT_S)
+    assert (status, reason, body) == expected
+
+
 def test_a_silent_server_causes_a_timeout():
     with socket.create_server(("127.0.0.1", 0)) as listener, pytest.raises(TimeoutError):
         send_request(*listener.getsockname(), "/", timeout_s=SHORT_S)
