@@ -125,6 +125,9 @@ protobuf, and a fixed header is faster |
 | `/metrics` | only the text format; `gzip;q=0` counts as gzip | Prometheus needs no more |
 | JSON | other spaces, escapes and texts of parse errors; errors also have the field `error` | another parser; \
 clients of etcd 3.5 read that field |
+| a quoted number with further text in JSON, such as `"5 x"` | refused | etcd drops the rest |
+| the cookie `token` of a WebSocket | ignored beside another token, and for origins that only `cors: '*'` allows | any \
+site could act as the browser's user |
 | an unknown route below `/v3/` | 404 with plain text, not JSON | as in etcd 3.5, on which most clients of the gateway \
 were built |
 | unclean paths on the peer port | not redirected | members send none |

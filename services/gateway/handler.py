@@ -23,9 +23,9 @@ from actcd.services.gateway.calls import DEADLINE, GatewayCall, GatewayStream, r
 from actcd.services.gateway.json_codec import fill
 from actcd.services.gateway.json_values import JsonFault, values
 from actcd.services.gateway.lines import Lines
-from actcd.services.gateway.open_request import OpenRequest
+from actcd.services.gateway.open_request import COUNTED_BYTES_MIN, TURN_BYTES, OpenRequest
 from actcd.services.gateway.txn_limits import check_txn_limits
-from actcd.services.gateway.websocket import GatewaySession, token_in_protocols
+from actcd.services.gateway.websocket import GatewaySession, token_of_browser
 from actcd.services.http.health import CheckRead
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from actcd.net.rpc import HttpRequest, HttpResponder, Routes
     from actcd.net.rpc_counters import MethodCounters
     from actcd.services.gateway.host import GatewayHost
-    from actcd.services.gateway.open_request import Outcome
+    from actcd.services.gateway.open_request import Later, Outcome
 
 PREFIX: Final = "/v3/"
 OLD_PREFIXES: Final = ("/v3beta/", "/v3alpha/")
@@ -205,7 +205,7 @@ class Gateway:
 
     def _open_session(self, path: str, request: HttpRequest, responder: HttpResponder) -> None:
         route = self._routes.get(path)
-        conversation = _SessionCall(self, route, request)
+        conversation = _SessionCall(self, route, request, self._host.call_later)
         session = GatewaySession(conversation.go_on)
         if session.begin(request, responder) and route is None:
             session.reply(404, PLAIN_HEADERS, b"Not Found\n")
@@ -320,13 +320,14 @@ class Gateway:
 class _SessionCall:
     """Connects the messages of a WebSocket session to its call."""
 
-    def __init__(self, gateway: Gateway, route: _Route | None, request: HttpRequest) -> None:
-        token = token_in_protocols(request)
+    def __init__(self, gateway: Gateway, route: _Route | None, request: HttpRequest, later: Later) -> None:
+        token = token_of_browser(request)
         if token is not None and "authorization" not in request.headers:
             request = request._replace(headers={**request.headers, "authorization": token})
         self._gateway = gateway
         self._route = route
         self._request = request
+        self._later = later
         self._begun = False
         self._decoding = False
         self._forwarding = False
@@ -334,18 +335,27 @@ class _SessionCall:
 
     def go_on(self, session: GatewaySession) -> None:
         """Forward the waiting messages, in order."""
-        route = self._route
-        if self._forwarding:
-            return
-        self._forwarding = True
+        if not self._forwarding:
+            self._forwarding = True
+            self._forward(session)
+
+    def _forward(self, session: GatewaySession) -> None:
+        route, left_bytes = self._route, TURN_BYTES
         while route is not None and not self._decoding and not session.done and self._accepts_message():
-            text = session.next_text()
+            if self._begun and self._stream is None:
+                if session.next_text() is None:
+                    break
+                continue  # the call takes one message; the rest is read so that the client's departure is noticed
+            if left_bytes <= 0:
+                self._later(0.0, partial(self._forward, session))
+                return
+            text = session.next_value()
             if text is None:
                 break
-            if self._begun and self._stream is None:
-                continue  # the call takes one message; the rest is read so that the client's departure is noticed
-            self._decoding = True
-            self._gateway.decode(route, self._request, session, text, partial(self._decoded, route, session))
+            left_bytes -= max(len(text), COUNTED_BYTES_MIN) if text else TURN_BYTES
+            if text:
+                self._decoding = True
+                self._gateway.decode(route, self._request, session, text, partial(self._decoded, route, session))
         self._forwarding = False
 
     def _accepts_message(self) -> bool:

@@ -1,8 +1,8 @@
-"""The gateway over WebSocket: a client's messages are JSON values, and each line of the response is sent as a message.
+"""The gateway over WebSocket: a client's messages are lines of the request, and each line of the response is a message.
 
 It allows browsers, which cannot send an endless request body, to use streaming calls.  Each session is one call, and
 the socket closes at its end.  Behaviour: the WebSocket proxy in front of etcd's gateway.  The client can send a token
-as the subprotocol ``Bearer, TOKEN``.
+as the subprotocol ``Bearer, TOKEN``, or as the cookie ``token``.
 """
 
 from __future__ import annotations
@@ -10,8 +10,9 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final, override
 
-from actcd.net.http1.websocket import VERSION, accepted
+from actcd.net.http1.websocket import TOO_BIG, VERSION, accepted
 from actcd.net.rpc import HttpResponder
+from actcd.services.gateway.open_request import TURN_BYTES, ObjectSplitter
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -25,11 +26,17 @@ TEXTS_WAITING_MAX: Final = 100
 _BEARER: Final = "Bearer"
 
 
-def token_in_protocols(request: HttpRequest) -> str | None:
-    """Return the value of an Authorization header for a token in the subprotocols; None without one."""
+def token_of_browser(request: HttpRequest) -> str | None:
+    """Return the value of an Authorization header for a token in the subprotocols, or else a cookie; None without one.
+
+    etcd prefers the cookie.  But any program on another port of the same host can set one with that name.
+    """
     offered = request.headers.get("sec-websocket-protocol", "")
     scheme, comma, token = offered.partition(",")
-    return f"{_BEARER} {token.strip()}" if comma and scheme.strip() == _BEARER else None
+    if comma and scheme.strip() == _BEARER:
+        return f"{_BEARER} {token.strip()}"
+    cookies = (each.strip().partition("=") for each in request.headers.get("cookie", "").split(";"))
+    return next((f"{_BEARER} {value.strip('"')}" for name, _, value in cookies if name == "token"), None)
 
 
 class GatewaySession(HttpResponder):
@@ -40,6 +47,10 @@ class GatewaySession(HttpResponder):
     def __init__(self, on_texts: Callable[[GatewaySession], None]) -> None:
         """Call *on_texts* when a message has arrived."""
         self.texts: deque[bytes] = deque()
+        self._unscanned = memoryview(b"")
+        """The rest of the current message."""
+        self._scanned = bytearray()
+        self._splitter = ObjectSplitter()
         self._on_texts = on_texts
         self._socket: WebSocket | None = None
         self._drained: Callable[[], None] = _nothing
@@ -64,6 +75,25 @@ class GatewaySession(HttpResponder):
 
     def _on_drained(self) -> None:
         self._drained()
+
+    def next_value(self) -> bytes | None:
+        """Return the text of the next JSON value, which may span messages; None if more must arrive first.
+
+        One call adds at most TURN_BYTES to the scanned text, and returns nothing if the value continues after them.
+        """
+        if value := self._splitter.take(self._scanned, is_complete=False):
+            return value
+        if self._socket is not None and len(self._scanned) > self._socket.message_bytes_max:
+            self.done = True
+            self._socket.finish(TOO_BIG, "message too big")
+            return None
+        if not self._unscanned:
+            if (text := self.next_text()) is None:
+                return None
+            self._unscanned = memoryview(text + b"\n")
+        self._scanned += self._unscanned[:TURN_BYTES]
+        self._unscanned = self._unscanned[TURN_BYTES:] or memoryview(b"")  # an empty slice would keep the message
+        return self._splitter.take(self._scanned, is_complete=False)
 
     def next_text(self) -> bytes | None:
         """Return the next waiting message, or None."""

@@ -20,7 +20,7 @@ from actcd.services.http.access_control import (
     unknown_host,
 )
 from actcd.services.http.clean_path import clean_path, redirect
-from actcd.services.http.origins import is_allowed, is_from_own_page, refuse_origin
+from actcd.services.http.origins import is_allowed, is_from_own_page, refuse_origin, without_foreign_cookies
 from actcd.services.http.status import StatusHandler
 
 if TYPE_CHECKING:
@@ -122,6 +122,6 @@ def route(
     elif clean != path:
         redirect(clean, request, responder)
     elif gateway is not None and path.startswith(PREFIX):
-        gateway.handle(path, request, responder)
+        gateway.handle(path, without_foreign_cookies(request, options.origins, options.own_names), responder)
     else:
         pages(request, responder)

@@ -32,6 +32,17 @@ def is_from_own_page(request: HttpRequest, own_names: Container[str]) -> bool:
     return not is_cross_site(request) and (request.secure or is_own_host(host_in(request), own_names))
 
 
+def without_foreign_cookies(request: HttpRequest, origins: Container[str], own_names: Container[str]) -> HttpRequest:
+    """Remove the cookies from the request of a page that only `cors: '*'` allows.
+
+    A browser adds them to the WebSocket of any site, which would then act with the user's token.
+    """
+    origin = request.headers.get("origin")
+    if not origin or "cookie" not in request.headers or origin in origins or is_from_own_page(request, own_names):
+        return request
+    return request._replace(headers={name: value for name, value in request.headers.items() if name != "cookie"})
+
+
 def is_own_host(host: str, own_names: Container[str]) -> bool:
     """Whether *host* certainly means this machine, whatever DNS says: an address, localhost, or one of *own_names*."""
     if host == "localhost" or host in own_names:

@@ -42,6 +42,8 @@ PROTOCOL_ERROR: Final = 1002
 TOO_BIG: Final = 1009
 INTERNAL_ERROR: Final = 1011
 """Close codes of RFC 6455, section 7.4.  Part of the protocol: never renumber."""
+_CLOSE_CODES: Final = range(1000, 1004), range(1007, 1014), range(3000, 5000)
+"""The codes that a client may send."""
 
 
 class SocketFault(Exception):
@@ -101,6 +103,8 @@ class FrameReader:
         while (found := self._next_frame()) is not None:
             last, kind, payload = found
             if kind & 0x8:
+                if kind == CLOSE and payload and not _is_valid_close(payload):
+                    raise SocketFault(PROTOCOL_ERROR, "a close frame with an invalid code or reason")
                 yield Message(kind, payload)
                 continue
             if (kind == _CONTINUATION) != (self._kind != _CONTINUATION):
@@ -141,6 +145,11 @@ class FrameReader:
         return bool(first & 0x80), kind, payload
 
 
+def _is_valid_close(payload: bytes) -> bool:
+    code, reason = int.from_bytes(payload[:2], "big"), payload[2:]
+    return any(code in codes for codes in _CLOSE_CODES) and reason.decode(errors="ignore").encode() == reason
+
+
 def unmasked(payload: bytes | bytearray, mask: bytes | bytearray) -> bytes:
     """Return *payload* with the client's *mask* removed."""
     size = len(payload)
@@ -171,7 +180,7 @@ class WebSocket(SharedBufferProtocol):
         self._on_message = on_message
         self._on_drained = on_drained
         self._on_closed = on_closed
-        self._reader = FrameReader(server.limits.http_body_bytes_max)
+        self._reader = FrameReader(self.message_bytes_max)
         self._transport: asyncio.Transport | None = None
         self._unread = b""
         self.used_s = 0.0
@@ -187,6 +196,10 @@ class WebSocket(SharedBufferProtocol):
     def send(self, text: bytes | memoryview) -> None:
         if not self._closed:
             self._send(TEXT, text)
+
+    @property
+    def message_bytes_max(self) -> int:
+        return self._server.limits.http_body_bytes_max
 
     @property
     def unsent_bytes(self) -> int:

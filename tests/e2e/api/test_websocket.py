@@ -6,11 +6,13 @@ import os
 import socket
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
+from contextlib import closing
 from hashlib import sha256
 from typing import Final
 
 import pytest
 
+from actcd.net.rpc import Limits
 from actcd.proto import rpc_pb2
 from tests.e2e.auth_client import CHEAP, PASSWORD, AuthClient
 from tests.e2e.client import connect
@@ -67,6 +69,12 @@ def story(server: Server) -> list[object]:
         told.append(client.json())
         client.send(b'{"create_request":{"key":"YQ==",', last=False)
         client.send(b'"watch_id":8}}', 0)
+        told.append(client.json())
+        client.send(b'{"create_request":')
+        client.send(b"")
+        client.send(b'{"key":"Yg==","watch_id":9}} {"cancel_request"')
+        told.append(client.json())
+        client.send(b':{"watch_id":9}}')
         told.append(client.json())
         client.send(b"hello", PING)
         assert client.receive() == (PONG, b"hello")
@@ -172,6 +180,45 @@ def test_a_token_can_be_sent_as_a_subprotocol(make_server: MakeServer) -> None:
     for origin, status in (("https://ours.example", 101), ("https://theirs.example", 403)):
         with socket.create_connection(("127.0.0.1", server.client_port), 10.0) as connection:
             assert Socket(connection).shake("/v3/watch", Origin=origin)[0] == status
+
+
+@pytest.mark.parametrize("cors", ["*", "https://ours.example"])
+def test_a_cookie_has_the_token_unless_any_site_could_use_it(make_server, cors):
+    server = make_server(settings={**CHEAP, "cors": cors})
+    with connect(server.endpoint) as stubs:
+        client = AuthClient(server, stubs)
+        client.set_up()
+        token = client.log_in("user", PASSWORD)
+
+    def is_served(cookie, **headers):
+        with opened(server, "/v3/kv/range", Cookie=cookie, **headers) as session:
+            session.send(b'{"key":"%b"}' % b64encode(b"k/1"))
+            return "header" in session.json()
+
+    assert is_served(f'a=b; token="{token}"; c=d')
+    assert not is_served(f"my-token={token}")
+    assert is_served(f"token={token}", Origin="http://localhost")
+    assert is_served(f"token={token}", Origin="https://ours.example") is (cors != "*")
+    assert is_served("token=other", Origin="https://ours.example", **{"Sec-WebSocket-Protocol": f"Bearer, {token}"})
+    if cors == "*":
+        assert not is_served(f"token={token}", Origin="http://localhost:8080")
+        assert not is_served(f"token={token}", Origin="http://theirs.example", Host="theirs.example")
+    with closing(http.client.HTTPConnection(server.endpoint, timeout=30)) as connection:  # only for WebSocket
+        connection.request("POST", "/v3/kv/range", '{"key":"ay8x"}', {"Cookie": f"token={token}"})
+        assert connection.getresponse().status != 200
+
+
+def test_a_value_in_many_messages_has_the_limit_of_one(make_server):
+    server, spaces = make_server(), b" " * 60_000
+    with opened(server, "/v3/kv/range") as client:
+        for text in (b"{", spaces, spaces, b'"key":"YQ=="}'):
+            client.send(text)
+        assert "header" in client.json()
+    with opened(server, "/v3/kv/range") as client:
+        for text in (b"{", *[spaces] * (Limits().http_body_bytes_max // len(spaces) + 1)):
+            client.send(text)
+        kind, payload = client.receive()
+        assert (kind, int.from_bytes(payload[:2])) == (CLOSE, 1009)
 
 
 def snapshot_in(texts: Iterator[bytes]) -> int:

@@ -73,6 +73,9 @@ def test_any_bytes_are_messages_or_errors(data: bytes) -> None:
         (masked(TEXT, b"a", last=False) + masked(TEXT, b"b"), PROTOCOL_ERROR),
         (masked(PING, b"a", last=False), PROTOCOL_ERROR),
         (masked(CLOSE, b"a" * 126), PROTOCOL_ERROR),
+        (masked(CLOSE, b"a"), PROTOCOL_ERROR),
+        (masked(CLOSE, b"\x03\xe8\xff"), PROTOCOL_ERROR),
+        *((masked(CLOSE, code.to_bytes(2)), PROTOCOL_ERROR) for code in (0, 999, 1004, 1006, 1014, 2999, 5000)),
         (masked(TEXT, b"a" * 101), TOO_BIG),
         (masked(TEXT, b"a" * 60, last=False) + masked(0, b"a" * 60), TOO_BIG),
         (b"\x81\xff" + b"\xff" * 8, TOO_BIG),
@@ -83,6 +86,13 @@ def test_protocol_errors(wire: bytes, code: int) -> None:
     with pytest.raises(SocketFault) as fault:
         list(FrameReader(100).feed(wire))
     assert fault.value.code == code
+
+
+@pytest.mark.parametrize(
+    "payload", [b"", *(code.to_bytes(2) + b"bye" for code in (1000, 1003, 1007, 1013, 3000, 4999))]
+)
+def test_a_valid_close_frame_is_delivered(payload):
+    assert list(FrameReader(100).feed(masked(CLOSE, payload))) == [Message(CLOSE, payload)]
 
 
 def test_a_handshake_is_recognized_by_its_headers() -> None:
