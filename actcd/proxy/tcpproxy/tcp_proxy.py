@@ -34,6 +34,15 @@ class Ends(NamedTuple):
     destination: object
 
 
+class _Attempt:
+    """A socket that is connecting to *remote*."""
+
+    def __init__(self, remote: Remote) -> None:
+        self.remote = remote
+        self.source: object = None
+        """Cached, because each new client is compared with all attempts, and thousands can come at once."""
+
+
 class TcpProxy:
     """Forwards connections.  Everything happens in the event loop that runs it."""
 
@@ -43,7 +52,7 @@ class TcpProxy:
         self._retry_s = retry_s
         self._logger = logger
         self._retries: dict[Remote, asyncio.Task[None]] = {}
-        self._dialling: dict[socket.socket, Remote] = {}
+        self._dialling: dict[socket.socket, _Attempt] = {}
         self._outgoing: dict[Ends, Remote] = {}
         """The remotes of open connections."""
 
@@ -76,9 +85,10 @@ class TcpProxy:
 
     def _own(self, ends: Ends) -> Remote | None:
         """Return the remote of an incoming connection if the gateway itself has dialled it."""
-        for dialled, remote in self._dialling.items():
-            if _ends_of(dialled) == ends:
-                return remote
+        for dialled, attempt in self._dialling.items():
+            attempt.source = attempt.source or _source_of(dialled)
+            if attempt.source == ends.source and _ends_of(dialled) == ends:
+                return attempt.remote
         return self._outgoing.get(ends)
 
     async def _dial_any(self) -> tuple[socket.socket, Ends] | None:
@@ -103,7 +113,7 @@ class TcpProxy:
         def prepare(outgoing: socket.socket) -> None:
             _send_at_once(outgoing)
             attempts.append(outgoing)
-            self._dialling[outgoing] = remote
+            self._dialling[outgoing] = _Attempt(remote)
 
         try:
             async with asyncio.timeout(DIAL_TIMEOUT_S):
@@ -144,6 +154,15 @@ def _ends_of(outgoing: socket.socket) -> Ends:
         return Ends(_end(outgoing.getsockname()), _end(outgoing.getpeername()))
     except OSError:
         return Ends(None, None)
+
+
+def _source_of(outgoing: socket.socket) -> object:
+    """Return None before the socket has begun to connect, and after its close."""
+    try:
+        address = outgoing.getsockname()
+    except OSError:
+        return None
+    return _end(address) if address[1] else None
 
 
 def _end(address: object) -> object:
