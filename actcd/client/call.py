@@ -6,7 +6,7 @@ from collections import deque
 from struct import Struct
 from typing import TYPE_CHECKING, Final, Protocol
 
-from actcd.core.gunzip import gunzip
+from actcd.net.gunzip import gunzip
 
 if TYPE_CHECKING:
     from actcd.client.http2 import Connection

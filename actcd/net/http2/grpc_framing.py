@@ -12,7 +12,7 @@ from functools import lru_cache
 from struct import Struct
 from typing import Final
 
-from actcd.core.gunzip import gunzip
+from actcd.net.gunzip import gunzip
 from actcd.net.http2 import frames
 from actcd.net.http2.headers import encode_literal
 from actcd.net.rpc import OK, Code, Status, message_too_large
