@@ -85,12 +85,14 @@ def test_no_part_of_a_compressed_response_is_delivered(packed):
     assert call.take() is None
 
 
-def test_a_compressed_response_may_have_exactly_the_largest_size():
+def test_a_compressed_response_of_exactly_the_largest_size_is_checked_like_others():
     connection = Connection(LIMITS._replace(message_bytes_max=40))
     connection.receive(frames.settings_frame({}))
     call = connection.start(b"", b"", last=True)
     connection.receive(data(call, message(gzip.compress(bytes(40)), compressed=1)))
     assert call.take() == bytes(40)
+    with pytest.raises(WireError, match="after the first gzip member"):
+        connection.receive(data(call, message(gzip.compress(bytes(40)) + b"x", compressed=1)))
 
 
 @pytest.mark.parametrize(("size", "update"), [(4096, b""), (4095, b"\x20"), (0, b"\x20")])

@@ -1,13 +1,17 @@
 """Single HTTP requests to a server that sends given bytes."""
 
 import socket
+import ssl
 import threading
 import time
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
+from functools import partial
 
 import pytest
 
 from actcd.net.http_request import send_request
+from actcd.net.tls.context import trusting_context
+from tests.support.pki import Authority
 
 WAIT_S = 30.0
 SHORT_S = 0.3
@@ -15,11 +19,11 @@ HELLO = b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"
 
 
 @contextmanager
-def server_that_sends(response, after_s=0.0):
+def server_that_sends(response, after_s=0.0, secured=lambda connection: connection):
     """Yield its port.  It responds *after_s*."""
 
     def serve():
-        with listener.accept()[0] as connection, connection.makefile("rb") as lines:
+        with secured(listener.accept()[0]) as connection, connection.makefile("rb") as lines:
             while lines.readline().strip():
                 pass
             time.sleep(after_s)
@@ -70,6 +74,20 @@ def test_the_final_response_is_returned(response, expected):
     with server_that_sends(response) as port:
         status, reason, _, body = send_request("127.0.0.1", port, "/", timeout_s=WAIT_S)
     assert (status, reason, body) == expected
+
+
+@pytest.mark.parametrize("has_length", [False, True])
+def test_a_body_without_a_length_needs_the_end_of_tls(tmp_path, has_length):
+    """The server closes only TCP, as a lost connection would."""
+    authority, context = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    issued = authority.issue("server")
+    context.load_cert_chain(issued.pem, issued.key)
+    response = HELLO if has_length else b"HTTP/1.1 200 OK\r\n\r\nhello"
+    with (
+        server_that_sends(response, secured=partial(context.wrap_socket, server_side=True)) as port,
+        nullcontext() if has_length else pytest.raises(ssl.SSLEOFError),
+    ):
+        send_request("127.0.0.1", port, "/", timeout_s=WAIT_S, context=trusting_context(authority.pem))
 
 
 def test_a_silent_server_causes_a_timeout():

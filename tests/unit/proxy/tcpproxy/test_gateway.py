@@ -141,6 +141,23 @@ def test_a_connection_that_leads_back_is_cut() -> None:
     assert log.events == ["ready to proxy client requests", "deactivated endpoint"]
 
 
+def test_a_connection_that_leads_back_is_cut_before_its_dial_has_returned(monkeypatch) -> None:
+    connect, dials = tcp_proxy.connect_async, []
+
+    async def connect_and_hang(*arguments, **options):
+        dials.append(arguments)
+        with await connect(*arguments, **options):
+            await asyncio.Event().wait()
+
+    async def client(port: int, log: Log) -> None:
+        with socket.create_connection(("127.0.0.1", port)):
+            await log.told("deactivated endpoint")
+        assert len(dials) == 1
+
+    monkeypatch.setattr(tcp_proxy, "connect_async", connect_and_hang)
+    through([], client)
+
+
 @needs_linux
 def test_a_client_with_the_source_port_of_an_outgoing_connection_is_served(monkeypatch) -> None:
     """The kernel gives one source port to several connections if their destinations differ."""
