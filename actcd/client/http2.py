@@ -158,8 +158,10 @@ class Connection:
     def cancel(self, call: Call) -> None:
         """End *call* in any state; its outcome is CANCELLED unless it has one."""
         if call.outcome is None:
-            self.has_given_up |= bool(call.id)
-            self._end(call, CANCELLED, resets=bool(call.id))
+            if call.id:
+                self.has_given_up = True
+                self._reset(call)
+            self._end(call, CANCELLED)
 
     def grant(self, call: Call) -> None:
         """Extend the flow control window by the received bytes, if they are many and the reader keeps up."""
@@ -267,12 +269,15 @@ class Connection:
         except zlib.error as error:
             raise WireError(f"cannot decompress a message: {error}") from error
         except TooLargeError as error:
-            self._end(call, Outcome(RESOURCE_EXHAUSTED, str(error)), resets=True)
+            self._reset(call)
+            self._end(call, Outcome(RESOURCE_EXHAUSTED, str(error)))
             return
         if call.messages:
             call.deliver()
         if flags & END_STREAM:
-            self._end(call, Outcome(INTERNAL, "the server ended the call without a status"), resets=not call.is_sent)
+            if not call.is_sent:
+                self._reset(call)
+            self._end(call, Outcome(INTERNAL, "the server ended the call without a status"))
         elif call.owed_bytes >= CALL_WINDOW_BYTES // 4:
             self.grant(call)
 
@@ -295,9 +300,12 @@ class Connection:
         if flags & END_STREAM:
             if call.is_partial and not outcome.code:
                 outcome = Outcome(INTERNAL, "the server ended the call within a message")
-            self._end(call, outcome, resets=not call.is_sent)
+            if not call.is_sent:
+                self._reset(call)
+            self._end(call, outcome)
         elif is_failure:
-            self._end(call, outcome, resets=True)
+            self._reset(call)
+            self._end(call, outcome)
 
     def _control(self, kind: int, flags: int, stream_id: int, payload: bytes) -> None:
         if (kind in {WINDOW_UPDATE, RST_STREAM} and len(payload) != 4) or (kind == GOAWAY and len(payload) < 8):
@@ -400,10 +408,11 @@ class Connection:
                 self._begin(call)
                 self._send_data(call)
 
-    def _end(self, call: Call, outcome: Outcome, *, resets: bool = False) -> None:
-        """End *call*.  The caller *resets* a stream that is open in any direction, or the server still counts it."""
-        if resets:
-            self.output.append(_RESET.pack(4 << 8 | RST_STREAM, 0, call.id, CANCEL))
+    def _reset(self, call: Call) -> None:
+        """Close a stream that is open in any direction, before `_end` lets a waiting call take its place."""
+        self.output.append(_RESET.pack(4 << 8 | RST_STREAM, 0, call.id, CANCEL))
+
+    def _end(self, call: Call, outcome: Outcome) -> None:
         call.outcome = outcome
         call.unsent.clear()
         call.unsent_end = False
