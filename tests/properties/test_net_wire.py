@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import re
-from copy import deepcopy
 from urllib.parse import unquote_to_bytes
 
 import hpack
@@ -47,18 +46,6 @@ def test_decoder_agrees_with_the_library(
         assert decoded.fields == [(name, value) for name, value, _ in block_fields]
 
 
-def library_fields(decoder, block):
-    """The library allows updates of the table's size only before all fields, so each of them begins a block here."""
-    for end in range(1, len(block)):
-        if block[end] & 0xE0 == 0x20:
-            try:
-                deepcopy(decoder).decode(block[:end], raw=True)
-            except hpack.HPACKError, IndexError:
-                continue  # the byte is inside a field, or the block is invalid
-            return [*decoder.decode(block[:end], raw=True), *library_fields(decoder, block[end:])]
-    return decoder.decode(block, raw=True)
-
-
 @unhurried
 @given(st.lists(st.binary(max_size=60), max_size=4))
 @example([b"\x81\x20"])
@@ -69,7 +56,7 @@ def test_decoder_rejects_the_same_input_as_the_library(blocks: list[bytes]) -> N
     for block in blocks:
         expected: list[tuple[bytes, bytes]] | None
         try:
-            expected = [(bytes(name), bytes(value)) for name, value in library_fields(theirs, block)]
+            expected = [(bytes(name), bytes(value)) for name, value in theirs.decode(block, raw=True)]
         except hpack.HPACKError, IndexError:
             expected = None
         try:
