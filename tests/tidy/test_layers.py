@@ -19,9 +19,6 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-CORE_LIBRARIES = {"sortedcontainers", "fastcrc", "google"}
-"""Libraries that core may use: sorted containers, checksums, and protobuf for applying entries."""
-
 IMPURE = {
     "asyncio",
     "logging",
