@@ -9,17 +9,21 @@ from __future__ import annotations
 
 import re
 from io import StringIO
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:
     from dns.resolver import Resolver
 
-RESOLV_CONF: Final = Path("/etc/resolv.conf")
-TIMEOUT_S: Final = 5
-"""The wait for one response, unless resolv.conf sets it."""
+RESOLV_CONF: Final = "/etc/resolv.conf"
+HOSTS: Final = "/etc/hosts"
+TIMEOUT_S: Final = 2
+"""The wait for one response, unless resolv.conf sets it.  dnspython also waits that long at a closed port."""
 ATTEMPTS: Final = 2
 """How often each name server is asked."""
+
+
+_sources: Final[dict[str, str]] = {}
+"""Where each name was last found: HOSTS, or a name of its search order."""
 
 
 class LookupFailed(Exception):
@@ -33,7 +37,7 @@ class Unanswered(LookupFailed):
 def records(name: str, kind: str) -> list[Any]:
     """Return the records of *kind* of the first name in the search order that has any.  Raises Unanswered.
 
-    The list is empty only if the name server has denied them for all of these names.
+    The list is empty only if the name server has denied them for the name that last had any, or else for all names.
     """
     import dns.exception  # slow to import, and rarely needed
     import dns.name
@@ -42,18 +46,46 @@ def records(name: str, kind: str) -> list[Any]:
     resolver = system_resolver()
     limit_s = ATTEMPTS * len(resolver.nameservers) * max(resolver.timeout, 1)
     failure: Exception | None = None
-    for full_name in _search_order(name, resolver):
+    order, source = _search_order(name, resolver), _sources.get(name)
+    for full_name in order:
         if isinstance(failure, dns.exception.Timeout) and full_name != f"{name}.":
             continue  # each further domain would take as long
         try:
-            return list(resolver.resolve(full_name, kind, lifetime=limit_s))
+            found = list(resolver.resolve(full_name, kind, lifetime=limit_s))
         except dns.resolver.NXDOMAIN, dns.resolver.NoAnswer, dns.exception.SyntaxError, dns.name.NameTooLong:
             pass
         except (dns.exception.DNSException, OSError) as error:
-            failure = error
+            if full_name == source or source not in order:
+                failure = error
+        else:
+            _sources[name] = full_name
+            return found
     if failure is not None:
         raise Unanswered(f"lookup {name}: {failure}") from failure
     return []
+
+
+def note_answer(name: str, canonical_name: str) -> None:
+    """Record that the C library has found *name*."""
+    _sources[name] = HOSTS if _is_listed(name) else f"{canonical_name}."
+
+
+def is_in_hosts(name: str) -> bool:
+    """Whether /etc/hosts has *name*, or had it at its last answer.  Name servers know nothing of these addresses."""
+    return _sources.get(name) == HOSTS or _is_listed(name)
+
+
+def _is_listed(name: str) -> bool:
+    return any(name.lower() in line.lower().split()[1:] for line in _lines_of(HOSTS))
+
+
+def _lines_of(path: str) -> list[str]:
+    """Return the lines of a file of the C library without comments; none if it cannot be read."""
+    try:
+        with open(path, encoding="ascii", errors="replace") as file:  # noqa: PTH123 - commands start without pathlib
+            return re.sub("[#;].*", "", file.read()).splitlines()
+    except OSError:
+        return []
 
 
 def _search_order(name: str, resolver: Resolver) -> list[str]:
@@ -64,15 +96,11 @@ def _search_order(name: str, resolver: Resolver) -> list[str]:
     return [f"{name}.", *longer] if is_complete else [*longer, f"{name}."]
 
 
-def system_resolver(timeout_s: int = TIMEOUT_S) -> Resolver:
+def system_resolver() -> Resolver:
     """Return a resolver with the current settings of the system.  Those of Windows come from its registry."""
     from dns.resolver import Resolver
 
-    try:
-        text = RESOLV_CONF.read_text("ascii", errors="replace")
-    except OSError:
-        text = ""
-    lines = [f"options timeout:{timeout_s}", *filter(_is_valid, re.sub("[#;].*", "", text).splitlines())]
+    lines = [f"options timeout:{TIMEOUT_S}", *filter(_is_valid, _lines_of(RESOLV_CONF))]
     if not any(re.match(r"\s*nameserver\s+\S", line) for line in lines):
         lines.append("nameserver 127.0.0.1")
     return Resolver(StringIO("\n".join(lines)))

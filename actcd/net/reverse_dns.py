@@ -18,8 +18,6 @@ if TYPE_CHECKING:
 HOSTS: Final = Path("/etc/hosts")
 LOOKUP_TIMEOUT_S: Final = 3.0
 """Time for the PTR records, well below that for a TLS handshake."""
-RETRY_S: Final = 2
-"""Time after which the next name server is asked."""
 
 
 def names_of(host: str) -> Iterator[str]:
@@ -48,7 +46,7 @@ def pointer_records(host: str) -> list[str]:
     import dns.exception  # slow to import, and only needed if the first name does not match
 
     try:
-        answer = system_resolver(RETRY_S).resolve_address(host.partition("%")[0], lifetime=LOOKUP_TIMEOUT_S)
+        answer = system_resolver().resolve_address(host.partition("%")[0], lifetime=LOOKUP_TIMEOUT_S)
     except dns.exception.DNSException, OSError:
         return []
     return [name for record in answer if is_host_name(name := record.target.to_text(omit_final_dot=True))]

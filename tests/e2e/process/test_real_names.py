@@ -25,7 +25,9 @@ def on_own_host(case, folder, *arguments):
     command = namespace("--net", "--mount")
     if platform.libc_ver()[0] != "glibc" or not shutil.which("ip"):
         pytest.skip("needs namespaces, glibc and iproute2")
-    mounts = "".join(f"mount --bind {path} /etc/{path.name} && " for path in folder.glob("*.conf"))
+    mounts = "".join(
+        f"mount --bind {path} /etc/{path.name} && " for path in (*folder.glob("*.conf"), *folder.glob("hosts"))
+    )
     code = f"import sys, {__name__} as tests; tests.{case.__name__}(*sys.argv[1:])"
     shell = ["sh", "-c", f'{mounts}ip link set lo up && exec "$@"', "sh"]
     environment = {name: value for name, value in os.environ.items() if not name.lower().endswith("_proxy")}
@@ -62,6 +64,31 @@ def test_addresses_outlast_each_failure_until_the_name_is_gone(tmp_path, sources
     (tmp_path / "nsswitch.conf").write_text(f"hosts: {sources}\n")
     (tmp_path / "resolv.conf").write_text("nameserver 127.0.0.1\nsearch .\noptions timeout:1 attempts:1\n")
     on_own_host(outlast, tmp_path, failure)
+
+
+def forget():
+    hosts, zone = Path("/etc/hosts"), {"a.test A": ["127.0.0.7"], "a.test AAAA": ["fd00::7"], "a.test.corp": FAILS}
+    with serving(zone, 53):
+        assert found("a.test") == ["127.0.0.7", "fd00::7"]
+        hosts.write_text("127.0.0.7 b A.test\n")
+        assert found("a.test") == ["127.0.0.7"]
+        healthy, zone["a.test"] = {name: zone.pop(name) for name in ("a.test A", "a.test AAAA")}, FAILS
+        hosts.write_text("127.0.0.7 b # a.test\n")
+        with pytest.raises(socket.gaierror):
+            found("a.test")
+        zone |= healthy
+        assert found("a.test") == ["127.0.0.7", "fd00::7"]
+        zone.clear()
+        zone["a.test.corp"] = FAILS
+        with pytest.raises(socket.gaierror):
+            found("a.test")
+
+
+def test_neither_a_failing_search_domain_nor_dns_overrules_the_source_of_an_address(tmp_path):
+    (tmp_path / "hosts").touch()
+    (tmp_path / "nsswitch.conf").write_text("hosts: files dns files\n")
+    (tmp_path / "resolv.conf").write_text("nameserver 127.0.0.1\nsearch corp\noptions timeout:1 attempts:1\n")
+    on_own_host(forget, tmp_path)
 
 
 def search():

@@ -20,6 +20,8 @@ def resolv_conf(tmp_path):
 def zone(monkeypatch, resolv_conf):
     records = {}
     lookups._shared_question.cache_clear()
+    monkeypatch.setattr(dns_query, "_sources", {})
+    monkeypatch.setattr(dns_query, "HOSTS", resolv_conf.with_name("hosts"))
     resolv_conf.write_text("search .\n")
     with serving(records) as address:
         use(address, monkeypatch, resolv_conf)
@@ -61,6 +63,17 @@ def test_records_are_denied_only_if_no_name_of_the_search_fails(zone, resolv_con
     zone[failing] = FAILS
     with pytest.raises(Unanswered, match=r"lookup a\.test: .*SERVFAIL"):
         found("a.test")
+
+
+def test_only_the_name_that_had_the_records_must_deny_them(zone, resolv_conf):
+    resolv_conf.write_text("search one two\n")
+    zone |= {"a.test": FAILS, "a.test.one": ["10.0.0.1"], "a.test.two": FAILS}
+    assert found("a.test") == ["10.0.0.1"]
+    zone |= {"a.test": None, "a.test.one": FAILS, "a.test.two": None}
+    with pytest.raises(Unanswered):
+        found("a.test")
+    zone |= {"a.test": FAILS, "a.test.one": None, "a.test.two": FAILS}
+    assert found("a.test") == []
 
 
 @pytest.mark.parametrize("line", [b"nameserver dns.test", b"nameserver", b"# B\xfcro", b"search a..b", b"\xff\0 x"])
