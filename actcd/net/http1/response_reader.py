@@ -19,6 +19,7 @@ HEAD_BYTES_MAX: Final = 64 * 1024
 """The limit of a head, together with the interim responses before it."""
 _BODILESS: Final = frozenset({204, 304})
 _HEAD_END: Final = re.compile(rb"\n\r?\n")
+_FINAL_STATUS: Final = re.compile(rb"HTTP/1\.\d +([2-5]\d\d)\s")
 
 
 class ResponseReader:
@@ -26,7 +27,7 @@ class ResponseReader:
 
     def __init__(self) -> None:
         self.status = 0
-        """0 until the head is complete."""
+        """0 until the head is complete.  It is also set for a head whose fields are invalid."""
         self.reason = ""
         self.headers: dict[str, str] = {}
         """Lower-case names."""
@@ -70,6 +71,8 @@ class ResponseReader:
             self._head = data
             return b""
         self._room_bytes -= end.end()
+        if line := _FINAL_STATUS.match(data):
+            self.status = int(line[1])
         head = _parse_head(data[: end.end()])
         if head is not None:
             self._body = BodyReader({"content-length": "0"} if head.status in _BODILESS else head.headers)

@@ -74,6 +74,10 @@ RESPONSES = {
     "a longer body": (with_body(RESPONSE_BYTES_MAX + 2)[:-1], 200, False),
     "close among others": (OK + b"Connection: a, Close\r\nConnection: b\r\nContent-Length: 0\r\n\r\n", 200, False),
     "HTTP/1.0": (b"HTTP/1.0 200 OK\r\nContent-Length: 0\r\n\r\n", 200, False),
+    "two lengths": (OK + b"Content-Length: 1\r\nContent-Length: 2\r\n\r\nok", 200, False),
+    "another coding": (OK + b"Transfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n", 200, False),
+    "an invalid field": (OK + b"X Powered By: b\r\nContent-Length: 0\r\n\r\n", 200, False),
+    "two spaces": (b"HTTP/1.1  500 Failed\r\nContent-Length: 0\r\n\r\n", 500, False),
     "two responses": (EMPTY * 2, 200, False),
 }
 
@@ -99,12 +103,11 @@ def test_the_final_status_counts_and_a_connection_is_reused_only_after_a_clear_e
         OK + b"Content-Le",
         b"HTTP/1.1 103 Hints\r\n\r\n",
         b"HTTP/1.1 101 Switch\r\nUpgrade: h2c\r\n\r\n" + EMPTY,
-        OK + b"Content-Length: 1\r\nContent-Length: 2\r\n\r\nok",
         b"HTTP/1.1 102 Wait\r\nA: %b\r\n\r\n" % (b"b" * 33_000) * 2 + EMPTY,
     ],
-    ids=["nothing", "torn head", "only interim", "upgrade", "two lengths", "endless interim"],
+    ids=["nothing", "torn head", "only interim", "upgrade", "endless interim"],
 )
-def test_a_request_fails_without_a_valid_final_head(receiver, sender, response):
+def test_a_request_fails_without_a_whole_final_head(receiver, sender, response):
     answer = receiver.post(sender)
     with receiver.accept() as link:
         request_on(link)
