@@ -1,5 +1,6 @@
 """The cost of filtered ranges, at a model of etcd that reads the whole rest for each filtered page."""
 
+from bisect import bisect_left
 from itertools import islice
 
 import pytest
@@ -10,16 +11,18 @@ from actcd.proto import rpc_pb2 as rpc
 from actcd.proto.kv_pb2 import KeyValue
 
 COUNT, PAGE_KEYS = 1600, 10
+KEYS = [b"%04d" % at for at in range(COUNT)]
 
 
 class Etcd:
     def __init__(self, matches):
-        self.kvs = [KeyValue(key=b"%04d" % at, mod_revision=2 if matches(at) else 1) for at in range(COUNT)]
+        self.kvs = [KeyValue(key=key, mod_revision=2 if matches(at) else 1) for at, key in enumerate(KEYS)]
         self.filtered_count = self.sent_count = 0
 
     def call(self, _method, request, *_):
         assert 0 < request.limit <= PAGE_KEYS
-        rest = self.kvs[int(request.key[:4]) + request.key.endswith(b"\0") :]
+        assert not request.min_mod_revision or request.range_end == b"9"
+        rest = self.kvs[bisect_left(KEYS, request.key) : bisect_left(KEYS, request.range_end)]
         kvs = list(islice((kv for kv in rest if kv.mod_revision >= request.min_mod_revision), request.limit + 1))
         self.filtered_count += bool(request.min_mod_revision)
         self.sent_count += len(kvs[: request.limit])
