@@ -16,7 +16,9 @@ OTHERS = (
 
 
 @pytest.mark.parametrize(("kind", "of_go"), [("queue", "1700000000000000000"), ("priority_queue", f"00000/{7:016}")])
-def test_other_keys_below_a_queue_stay(kind, of_go, client):
+def test_other_keys_below_a_queue_stay(kind, of_go, client, monkeypatch):
+    for form in ("aio", "blocking"):
+        monkeypatch.setattr(f"actcd.client.{form}.queue.HEAD_KEYS", 16)
     client.txn(then=[Put(f"mail/{key}", "other") for key in OTHERS])
     queue = getattr(client, kind)("mail")
     assert queue.get(timeout=0) is None
