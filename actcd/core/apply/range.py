@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 _UNSORTED: Final = RangeRequest.NONE
 _DESCEND: Final = RangeRequest.DESCEND
 _BY_KEY: Final = RangeRequest.KEY
+_BY_MOD: Final = RangeRequest.MOD
 _BY_VALUE: Final = RangeRequest.VALUE
 _SORT_FIELDS: Final = {
     RangeRequest.VERSION: attrgetter("version"),
@@ -151,6 +152,9 @@ def _select(found: RangeReader, request: RangeRequest, meter: Meter) -> Steps[li
     records: list[bytes] = []
     values: list[Any] = []
     limit = kept_count if request.sort_order == _UNSORTED and not has_filters else 0
+    if descending and kept_count and field is None and not has_filters:
+        found = found.last(kept_count)
+    found.skip_outside(request.min_mod_revision, request.max_mod_revision)
     for read in found.records(limit, request.keys_only and request.sort_target != _BY_VALUE):
         some = read
         kvs: list[Any] = RangeResponse.FromString(b"".join(read)).kvs[:] if has_filters or field is not None else []
@@ -164,6 +168,8 @@ def _select(found: RangeReader, request: RangeRequest, meter: Meter) -> Steps[li
             if field is not None:
                 positions = yield from sorted_positions(values, reverse=descending, count_max=kept_count)
                 records, values = [records[at] for at in positions], [values[at] for at in positions]
+                if request.sort_target == _BY_MOD:  # records beyond the last one that is kept cannot be in the result
+                    found.skip_outside(values[-1] if descending else 0, 0 if descending else values[-1])
             elif descending:
                 del records[:-kept_count]
             else:

@@ -138,6 +138,11 @@ class SortedKeys:
             found += keys_between(block_list.blocks[at], first, end)
         return found
 
+    def key_after(self, start: bytes, count: int) -> bytes:
+        """Return the key that follows the first *count* keys from *start* on. It must exist."""
+        block_list, at, _, end = self._spans(start, count + 1)[-1]
+        return key_at(block_list.blocks[at], end - 1)
+
     def first_rows(self, start: bytes, count: int, cache: KeyRecords | None = None) -> tuple[list[bytes], bytes]:
         """Return the rows of the first *count* keys from *start* on, and the start for the next call.
 
