@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, override
 
 from actcd.client.blocking.client import Client
 from actcd.client.blocking.connections import Connections
 from actcd.client.blocking.line import Login
+from actcd.client.drivers.blocking import current
 from actcd.client.endpoints import Endpoint
 from actcd.client.settings import TIMEOUT_S, Settings
 from actcd.core.wire import tags
@@ -15,7 +17,10 @@ from actcd.proto.paths import PATHS
 
 if TYPE_CHECKING:
     import socket
+    from collections import deque
     from collections.abc import Callable, Mapping
+
+    from actcd.client.drivers.blocking import Channel
 
     WriteHeaders = Callable[[bytes, bytes], Mapping[str, str]]
     """Returns further headers for a write, given its tag in an entry and its bytes."""
@@ -46,6 +51,38 @@ class MemberClient(Client):
         )
         self._connections = Connections.of(settings, Login())
         self._caller = self._connections.calls
+
+
+class RequestClient(MemberClient):
+    """The client of one request. It borrows its connection for calls from *spares*, and shares nothing else.
+
+    A connection has no identity: each call carries its own token and headers.
+    """
+
+    def __init__(
+        self,
+        dial: Callable[[], socket.socket],
+        token: str,
+        headers: Mapping[str, str],
+        write_headers: WriteHeaders,
+        spares: deque[Channel],
+    ) -> None:
+        super().__init__(dial, token, headers, write_headers)
+        self._spares = spares
+        self._caller.login.token = token
+        with suppress(IndexError):
+            self._caller.adopt(spares.pop(), token)
+
+    @override
+    def close(self) -> None:
+        """Close like any client, but give an idle connection back, after the revocations that need it."""
+        try:
+            self._connections.renewer.note_closer(current())
+            self._connections.renewer.close()
+            if (channel := self._caller.release()) is not None:
+                self._spares.append(channel)
+        finally:
+            super().close()
 
 
 def _headers_of(write_headers: WriteHeaders, path: str, request: bytes) -> Mapping[str, str]:

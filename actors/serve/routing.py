@@ -9,6 +9,7 @@ from actcd.services.http.access_control import ListenerRole
 from actcd.services.http.client_listener import ClientHttp
 from actcd.services.interceptors.grpc_metrics import samples as grpc_samples
 from actcd.services.interceptors.latency import HandlingTimes, MaintenanceTimes
+from actcd.services.interceptors.on_behalf import on_behalf
 from actcd.services.interceptors.tracing import tracing_interceptor
 from actcd.services.routes import client_routes
 from actcd.services.rpc.health import Health
@@ -85,4 +86,5 @@ class Routing:
             routes = tracing_interceptor(routes, self._trace)
         if self._times is not None:
             routes = self._times.timed(routes)
-        return self.additions.observe_refusals(server, self._streams.followed(routes))
+        routes = self.additions.observe_refusals(server, self._streams.followed(routes))
+        return on_behalf(routes) if self.additions.is_inside else routes
