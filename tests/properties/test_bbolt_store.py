@@ -186,6 +186,11 @@ def test_an_export_has_the_state_of_its_beginning(tmp_path: Path) -> None:
         (record_key(2, 0)[1:], b"\x0a\x01k\x10\x04\x18\x02\x20\x01"),
         (record_key(2, 0)[1:], b"\x0a\x01k\x10\x02\x18\x02\x20\x01\x2a\x09v"),
         (record_key(2, 0)[1:], b"\x0a\x01k\x10\x02\x18\x02\x20\x01\x2a\x01v\x38\x01"),
+        (record_key(2, 0)[1:], b"\x0a\x01k\x18\x02\x20\x01"),
+        (record_key(2, 0)[1:], b"\x0a\x01k\x10\x02\x18\x02"),
+        (record_key(2, 0)[1:], b"\x0a\x01k\x10\x02\x18\x02\x20\x81"),
+        (record_key(2, 0)[1:], b"\x0a\x01k\x10\x02\x18\x02\x20" + b"\xff" * 9 + b"\x01"),
+        *((record_key(2, 1 << bit)[1:], b"\x0a\x01k\x10\x02\x18\x02\x20\x01") for bit in (31, 32, 40, 48, 56)),
     ],
 )
 def test_invalid_records_are_rejected(tmp_path: Path, key: bytes, kv: bytes) -> None:

@@ -11,9 +11,10 @@ everything else is durable. So a store without it is recognized as incomplete (s
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, Bucket
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, Bucket, revision_at
+from actcd.core.mvcc.record import CREATE_REVISION_TAG, MOD_REVISION_TAG, VALUE_TAG, VERSION_TAG
 from actcd.core.mvcc.upkeep.rebuild import Derivation, batches
 from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.core.wire.varint import read_varint
@@ -31,14 +32,12 @@ if TYPE_CHECKING:
 
     Changes = Iterable[tuple[bytes, bytes | None]]
 
-_NUMBER = rb"([\x80-\xff]{0,8}[\x00-\x7f])"
-_BEHIND_KEY = re.compile(rb"\x10%b\x18%b\x20%b(?:\x2a%b)?" % (_NUMBER, _NUMBER, _NUMBER, _NUMBER))
-"""The fields of KeyValue from create_revision to the length of the value, in the order in which etcd writes them."""
-_LEASE = re.compile(rb"\x30(?:%b|[\x80-\xff]{9}\x01)" % _NUMBER)  # the only number that may be negative
-_PUT_KEY_SIZE_BYTES = 17
-_TOMBSTONE_KEY_SIZE_BYTES = 18
+_NUMBER_BYTES_MAX: Final = 9
+"""The longest varint that is not negative."""
+_LEASE: Final = re.compile(rb"\x30(?:[\x80-\xff]{0,8}[\x00-\x7f]|[\x80-\xff]{9}\x01)")  # it may be negative
+_PUT_KEY_SIZE_BYTES: Final = 17
+_TOMBSTONE_KEY_SIZE_BYTES: Final = 18
 _META_SIZES_BYTES = {b"consistent_index": 8, b"term": 8, b"scheduledCompactRev": 17, b"finishedCompactRev": 17}
-_SUB_MAX = (1 << 31) - 1
 _KNOWN = {bucket.bucket_name.encode(): bucket for bucket in Bucket}
 
 
@@ -120,8 +119,8 @@ def record_fault(key: bytes, kv: bytes) -> str:
     tombstone = size_bytes == _TOMBSTONE_KEY_SIZE_BYTES
     if size_bytes != _PUT_KEY_SIZE_BYTES and not (tombstone and key[-1:] == b"t"):
         return f"{key!r} is not a revision"
-    if key[8:9] != b"_" or key[0] >= 0x80 or int.from_bytes(key[9:17], "big") > _SUB_MAX:
-        return f"{key!r} is not a revision"
+    if key[8] != ord("_") or key[0] >= 0x80 or key[9] | key[10] | key[11] | key[12] or key[13] >= 0x80:
+        return f"{key!r} is not a revision"  # main has 63 bits at most, and sub 31
     if not kv:
         return "a tombstone without a key" if tombstone else ""  # etcdutl's mark of a raised revision
     if kv[0] != 0x0A:
@@ -141,12 +140,14 @@ def record_fault(key: bytes, kv: bytes) -> str:
 
 
 def _put_fault(key: bytes, kv: bytes, at: int) -> str:
-    fields = _BEHIND_KEY.match(kv, at)
-    if fields is None:
+    created, at = _number_field(kv, at, CREATE_REVISION_TAG)
+    modified, at = _number_field(kv, at, MOD_REVISION_TAG)
+    version, at = _number_field(kv, at, VERSION_TAG)
+    if created < 0 or modified < 0 or version < 0:
         return "its fields are not those of a KeyValue in their order"
-    at = fields.end()
-    if fields[4] is not None:
-        at += read_varint(fields[4], 0)[0]
+    value_bytes, at = _number_field(kv, at, VALUE_TAG)
+    if value_bytes > 0:
+        at += value_bytes
     if at < len(kv):
         lease = _LEASE.match(kv, at)
         at = at + 1 if lease is None else lease.end()
@@ -154,10 +155,21 @@ def _put_fault(key: bytes, kv: bytes, at: int) -> str:
             return "its value is followed by something other than a lease"
     if at != len(kv):
         return f"its value ends {at - len(kv)} bytes too late"
-    modified, created = read_varint(fields[2], 0)[0], read_varint(fields[1], 0)[0]
-    main = int.from_bytes(key[:8], "big")
+    main, _ = revision_at(key, 0)
     if modified != main:
         return f"it is stored at revision {main}, but says that it was modified at {modified}"
     if created > modified:
         return f"it was created at {created}, after it was modified at {modified}"
     return ""
+
+
+def _number_field(kv: bytes, at: int, tag: int) -> tuple[int, int]:
+    """Return the number in the field *tag* at *at*, and the position after it; -1 and *at* without that field."""
+    if at < len(kv) and kv[at] == tag:
+        try:
+            number, end = read_varint(kv, at + 1)
+        except IndexError:
+            return -1, at
+        if end <= at + 1 + _NUMBER_BYTES_MAX:
+            return number, end
+    return -1, at

@@ -70,12 +70,15 @@ class _Bucket(NamedTuple):
     """Offset of the inline page in the file."""
 
 
-class _Page(NamedTuple):
-    content: bytes
-    flags: int
-    element_count: int
-    at: int
-    """Offset in the file."""
+class _Page:
+    """A leaf or branch. Not a NamedTuple, which takes longer to create than a page to read."""
+
+    def __init__(self, content: bytes, flags: int, element_count: int, at: int) -> None:
+        self.content = content
+        self.flags = flags
+        self.element_count = element_count
+        self.at = at
+        """Offset in the file."""
 
 
 class BoltFile:
@@ -251,7 +254,7 @@ class BoltFile:
         previous = b""
         pages = iter((self._inline_page(bucket),)) if bucket.root == 0 else self._leaves(bucket.root)
         for page in pages:
-            content, _, count, page_at = page
+            content, count, page_at = page.content, page.element_count, page.at
             size_bytes = len(content)
             table_end = PAGE_HEADER_SIZE_BYTES + ELEMENT_SIZE_BYTES * count
             element = PAGE_HEADER_SIZE_BYTES
@@ -282,12 +285,12 @@ class BoltFile:
 
     def _leaves(self, root: int) -> Iterator[_Page]:
         """Yield the leaves below the page *root*, from left to right."""
-        waiting = [(root, -1)]
+        waiting, size_bytes = [(root, -1)], self.size_bytes
         while waiting:
             number, named_at = waiting.pop()
             page = self._page(number, named_at)
             self._visited_bytes += len(page.content)
-            self._progress(self._stage, self._visited_bytes, self.size_bytes)
+            self._progress(self._stage, self._visited_bytes, size_bytes)
             if page.flags == LEAF_PAGE:
                 yield page
             else:
@@ -313,16 +316,18 @@ class BoltFile:
         content = self._read(at, page_size)
         if len(content) < page_size:
             raise self._corrupt(at, f"page {number} is cut off after {len(content)} bytes")
-        found, flags, count, overflow = PAGE_HEADER.unpack_from(content)
+        header: tuple[int, int, int, int] = PAGE_HEADER.unpack_from(content)
+        found, flags, count, overflow = header
         if found != number:
             raise self._corrupt(at, f"expected page {number}, found page {found}")
-        if flags not in {LEAF_PAGE, BRANCH_PAGE}:
+        if flags not in (LEAF_PAGE, BRANCH_PAGE):
             raise self._corrupt(at, f"expected a leaf or a branch page, found the flags {flags:#x}")
         if overflow >= page_count - number:
             raise self._corrupt(at, f"page {number} extends over {overflow} more pages, beyond the file's end")
-        if any(self._visited[number : number + overflow + 1]):
-            raise self._corrupt(at, f"page {number} is referenced twice in the tree")
-        self._visited[number : number + overflow + 1] = b"\1" * (overflow + 1)
+        for each in range(number, number + overflow + 1):
+            if self._visited[each]:
+                raise self._corrupt(at, f"page {number} is referenced twice in the tree")
+            self._visited[each] = 1
         if overflow:
             content = self._long_page(number, flags, count, overflow)
         if PAGE_HEADER_SIZE_BYTES + ELEMENT_SIZE_BYTES * count > len(content):
