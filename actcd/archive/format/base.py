@@ -6,8 +6,9 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import ArchiveError
-from actcd.archive.format.layout import AUTH_BUCKETS, AuthMark, AuthVersion
+from actcd.archive.format.layout import AUTH_BUCKETS, AuthMark, AuthVersion, Row
 from actcd.archive.format.segment_writer import SegmentWriter
+from actcd.core.tuples import make_tuple
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.reader import BoltFile, HashCheck
 
@@ -43,9 +44,8 @@ def write_base(
         compact = max((int.from_bytes(value[:8]) for key, value in meta if key in _COMPACTIONS), default=0)
         last = max(compact, 1)
         writer = SegmentWriter(write, compact_revision=compact, first_revision=last, recipients=recipients)
-        for key, kv in file.items(KEY_BUCKET):
-            last = max(last, int.from_bytes(key[:8]))
-            writer.add(int.from_bytes(key[:8]), int.from_bytes(key[9:17]), len(key) > _PUT_KEY_SIZE_BYTES, kv)
+        writer.extend(_rows(file))
+        last = max(last, writer.last_revision)
         writer.add_bucket(META_BUCKET.decode(), meta)
         auth = _add_auth(file, writer)
         for name in file.buckets:
@@ -57,6 +57,12 @@ def write_base(
     if found is not None:
         writer.add_checkpoint(found)
     return writer.finish(last), auth
+
+
+def _rows(file: BoltFile) -> Iterator[Row]:
+    for key, kv, _ in file.located_items(KEY_BUCKET):
+        revision, sub = int.from_bytes(key[:8]), int.from_bytes(key[9:17])
+        yield make_tuple(Row, (revision, sub, len(key) > _PUT_KEY_SIZE_BYTES, kv))
 
 
 def write_auth(

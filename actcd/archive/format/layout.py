@@ -11,13 +11,14 @@ All segments have the same layout (docs/internals/archive-format.md):
 from __future__ import annotations
 
 from array import array
-from itertools import accumulate, pairwise
+from itertools import accumulate, pairwise, repeat
 from struct import Struct
 from sys import byteorder
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from actcd.archive.errors import MissingPackages
 from actcd.core.mvcc.record import key_of
+from actcd.core.tuples import make_tuple
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -171,10 +172,8 @@ def decode_rows(content: bytes) -> Iterator[Row]:
     (count,) = _COUNT.unpack_from(content)
     middle, end = 4 + 8 * count, 4 + 12 * count
     revisions, places = decode_array("Q", content[4:middle]), decode_array("I", content[middle:end])
-    return (
-        Row(revision, place >> 1, bool(place & 1), kv)
-        for revision, place, kv in zip(revisions, places, decode_list(content[end:]), strict=True)
-    )
+    subs, tombstones = [place >> 1 for place in places], [place & 1 == 1 for place in places]
+    return map(make_tuple, repeat(Row), zip(revisions, subs, tombstones, decode_list(content, end), strict=True))
 
 
 def encode_list(pieces: Sequence[bytes]) -> bytes:
@@ -186,11 +185,11 @@ def _list_head(pieces: Sequence[bytes]) -> bytes:
     return _COUNT.pack(len(pieces)) + encode_array(array("I", list(map(len, pieces))))
 
 
-def decode_list(content: bytes) -> list[bytes]:
-    """Reverse `encode_list`."""
-    (count,) = _COUNT.unpack_from(content)
-    start = 4 + 4 * count
-    ends = accumulate(decode_array("I", content[4:start]), initial=start)
+def decode_list(content: bytes, at: int = 0) -> list[bytes]:
+    """Reverse `encode_list` for the list that begins *at* an offset."""
+    (count,) = _COUNT.unpack_from(content, at)
+    start = at + 4 + 4 * count
+    ends = accumulate(decode_array("I", content[at + 4 : start]), initial=start)
     return [content[begin:end] for begin, end in pairwise(ends)]
 
 

@@ -121,10 +121,10 @@ class Segment:
                 continue
             if int(block.first) > last:
                 return
-            whole = int(block.first) >= first_revision and int(block.last) <= last
-            for row in self._block_rows(block):
-                if whole or first_revision <= row.revision <= last:
-                    yield row
+            if int(block.first) >= first_revision and int(block.last) <= last:
+                yield from self._block_rows(block)
+            else:
+                yield from (row for row in self._block_rows(block) if first_revision <= row.revision <= last)
 
     def rows_of(self, key: bytes) -> Iterator[Row]:
         """Yield all rows of one key, in order."""

@@ -81,7 +81,7 @@ class SegmentWriter:
         self._last = (0, -1)
         self._row_blocks: list[Block] = []
         self._key_blocks: list[Block] = []
-        self._places: dict[bytes, list[int]] = {}
+        self._places: dict[bytes, bytes] = {}
         """Numbers of the blocks that contain rows of each key, since the last part of the index."""
         self._unindexed: Sequence[Row] = ()
         """The first block, until there is a second one: a single block needs no index."""
@@ -93,6 +93,11 @@ class SegmentWriter:
         self._compactions: list[Compaction] = []
         self._late: list[LateChanges] = []
         self._put(layout.MAGIC)
+
+    @property
+    def last_revision(self) -> int:
+        """The revision of the last row so far."""
+        return self._last[0]
 
     def add(self, revision: int, sub: int, tombstone: bool, kv: bytes) -> None:
         """Add a row. Raises ValueError if it does not follow the last one."""
@@ -172,7 +177,7 @@ class SegmentWriter:
             self._end_keys()
         self._digests += self._digester.finish()
         self._end_digests()
-        last = self._last[0] if last_revision is None else last_revision
+        last = self.last_revision if last_revision is None else last_revision
         first = last if self._first is None else self._first
         times = [self._block(encode_pairs(self._times))] if self._times else []
         leases = [self._block(encode_pairs(sorted(self._leases.items())))] if self._leases else []
@@ -249,10 +254,10 @@ class SegmentWriter:
             self._end_keys()
 
     def _index(self, rows: Sequence[Row], number: int) -> None:
-        places = self._places
+        places, encoded = self._places, encode_array(array("I", [number]))
         # A KeyValue begins with a tag, the length of its key, usually in one byte, and the key.
         for key in {kv[2 : 2 + kv[1]] if (kv := row.kv) and kv[1] < 0x80 else key_of(kv) for row in rows}:
-            places.setdefault(key, []).append(number)
+            places[key] = places.get(key, b"") + encoded
 
     def _end_keys(self) -> None:
         """Write the part of the index for the blocks of rows since the last part."""
@@ -272,7 +277,7 @@ class SegmentWriter:
     def _keys_block(self, keys: list[bytes]) -> Block:
         pieces: list[bytes] = []
         for key in keys:
-            pieces += (key, encode_array(array("I", self._places[key])))
+            pieces += (key, self._places[key])
         if self._recipients:  # the directory, which is not encrypted, must not name keys
             return self._block(encode_list(pieces), is_secret=True)
         return self._block(encode_list(pieces), keys[0].decode("latin-1"), keys[-1].decode("latin-1"))

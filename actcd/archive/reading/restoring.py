@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.errors import ArchiveError, DamagedSegment
@@ -19,6 +20,7 @@ from actcd.archive.moments import show_moment
 from actcd.archive.reading.copies import Copies
 from actcd.archive.reading.points import auth_mark
 from actcd.archive.reading.state import ALARM, KEY, Size, State, measure
+from actcd.core.mvcc.upkeep.rebuild import batches
 from actcd.core.progress import ReportProgress, counted
 from actcd.files.streams import new_file
 from actcd.proto.rpc_pb2 import CORRUPT, AlarmMember
@@ -203,4 +205,4 @@ def write_snapshot(plan: Plan, path: Path, progress: ReportProgress) -> int:
 def _buckets(plan: Plan, progress: ReportProgress) -> Iterator[tuple[bytes, Iterator[list[bytes]]]]:
     for name, items in plan.state.buckets(progress=progress):
         reported = counted(items, progress, "revisions written", plan.size.row_count) if name == KEY else items
-        yield name.encode(), map(list, reported)
+        yield name.encode(), (list(chain.from_iterable(batch)) for batch in batches(reported))

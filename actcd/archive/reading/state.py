@@ -16,7 +16,6 @@ from actcd.core.mvcc.upkeep.compaction import NEVER
 from actcd.core.mvcc.upkeep.hashing import HashKv
 from actcd.core.progress import ReportProgress, counted, ignore_progress
 from actcd.core.wire.varint import varint
-from actcd.proto.kv_pb2 import KeyValue
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -168,11 +167,12 @@ class State:
         """Yield *rows* as items, and collect the keys whose lease is not among *leases*."""
         unknown = self.unknown_leases
         for row in rows:
-            kv = KeyValue.FromString(row.kv)
-            if kv.lease and kv.lease not in leases:
-                unknown[kv.key] = kv.lease
+            key = key_of(row.kv)
+            lease = succession(row.kv, key)[2] if row.kv and not row.tombstone else 0
+            if lease and lease not in leases:
+                unknown[key] = lease
             elif unknown:
-                unknown.pop(kv.key, None)
+                unknown.pop(key, None)
             yield _item(row)
 
     def _leases(self) -> dict[int, bytes]:
