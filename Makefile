@@ -269,6 +269,11 @@ ROWS ?=
 bench: compiled ## the speed beside etcd, in about two minutes
 	$(BIN)/python -m tools.bench --rows '$(ROWS)' $(if $(PROGRAMS),--programs $(PROGRAMS))
 
+# make bench-breadth ROWS='queues|client' SIZES='20000 200000'; see python -m tools.bench.breadth --help.
+bench-breadth: compiled $(if $(ACTCD_REFERENCE),,reference/3.7/etcd) ## the processor time of every feature at two sizes, beside etcd
+	$(BIN)/python -m tools.bench.breadth --rows '$(ROWS)' $(if $(SIZES),--sizes $(SIZES)) $(if $(ROUNDS),--rounds $(ROUNDS)) \
+		$(if $(KEYS),--keys $(KEYS)) $(if $(VALUE_BYTES),--value-bytes $(VALUE_BYTES))
+
 # Takes half an hour. Needs a quiet machine, root, h2load and Go.
 bench-page: $(VENV)/dev.stamp ## measure and rewrite the benchmark's pages, its chart and README's figures
 	$(BIN)/python -m tools.compiled build

@@ -25,7 +25,8 @@ from tests.measured_faults import machines
 from tests.measured_faults.member import MachineMember, peer_tls
 from tests.support.pki import Authority
 from tools.bench import h2load, load
-from tools.bench.members import MEMBERS_COUNT, processor_s
+from tools.bench.members import MEMBERS_COUNT
+from tools.bench.processor_time import processor_s
 from tools.bench.rows import PUT, SECONDS_MIN, Bench, Row
 
 SYNCS_MS: Final = (2, 10)

@@ -1,6 +1,5 @@
 """The processor time of work that uses a new connection each time: handshakes, probes, scrapes and commands."""
 
-import os
 import socket
 import ssl
 import subprocess
@@ -16,7 +15,7 @@ from actcd.net.ports import reserve_port
 from tests.e2e import releases
 from tests.e2e.harness import ACTCD, Server, running
 from tests.support.pki import Authority
-from tools.bench.members import processor_s
+from tools.bench.processor_time import children_s, processor_s
 from tools.bench.rows import Bench, Row
 
 REQUESTS_COUNT: Final = 250
@@ -84,9 +83,7 @@ def _request_ms(server: Server, clients: Sequence[Callable[[], HTTPConnection]],
 def _command_ms(server: Server) -> float:
     """Return the command's own time."""
     program = [releases.tool("etcdctl")] if server.program.name == "etcd" else ACTCD
-    before = os.times()
+    before_s = children_s()
     for _ in range(COMMANDS_COUNT):
         subprocess.run([*program, "get", "key", f"--endpoints={server.endpoint}"], check=True)
-    after = os.times()
-    used_s = after.children_user + after.children_system - before.children_user - before.children_system
-    return used_s * 1000 / COMMANDS_COUNT
+    return (children_s() - before_s) * 1000 / COMMANDS_COUNT

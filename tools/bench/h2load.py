@@ -66,37 +66,45 @@ def run(
     scheme: str = "http",
 ) -> Run:
     """Send *request* to *method* repeatedly for *seconds*.  Exits if any call fails."""
+    log_path = directory / "h2load.log"
+    log_path.unlink(missing_ok=True)
+    options = [f"--duration={seconds * 1000:.0f}ms", f"--warm-up-time={WARM_UP_MS}ms", f"--log-file={log_path}"]
+    done_count = call(f"{scheme}://{endpoint}", method, request, clients, options, directory, seconds)
+    latencies_ms = sorted(int(line.split()[2]) / 1000 for line in log_path.read_text().splitlines())
+    return Run(
+        requests_per_s=done_count / seconds,
+        done_count=done_count,
+        latency_ms_median=statistics.median(latencies_ms),
+        latency_ms_p99=latencies_ms[int(len(latencies_ms) * 0.99)],
+        latency_ms_max=latencies_ms[-1],
+    )
+
+
+def call(
+    url: str, method: str, request: Message, clients: Clients, options: list[str], directory: Path, seconds: float = 0.0
+) -> int:
+    """Like post(), for a gRPC *method* of the server at *url*."""
     message = request.SerializeToString()
     options = [
+        *options,
         f"--clients={clients.connections}",
         f"--max-concurrent-streams={clients.streams}",
         "--header=content-type: application/grpc",
         "--header=te: trailers",
     ]
     body = b"\x00" + struct.pack(">I", len(message)) + message
-    return post(f"{scheme}://{endpoint}/etcdserverpb.{method}", body, options, seconds, directory)
+    return post(f"{url}/etcdserverpb.{method}", body, options, directory, seconds)
 
 
-def post(url: str, body: bytes, options: list[str], seconds: float, directory: Path) -> Run:
-    """Send *body* to *url* repeatedly for *seconds*, with h2load's *options*.  Exits if any request fails."""
-    body_path, log_path = directory / "request.bin", directory / "h2load.log"
+def post(url: str, body: bytes, options: list[str], directory: Path, seconds: float = 0.0) -> int:
+    """Send *body* to *url* as often as h2load's *options* say, and return that number.  Exits if any request fails.
+
+    *seconds* is their duration, if they have one.
+    """
+    body_path = directory / "request.bin"
     body_path.write_bytes(body)
-    log_path.unlink(missing_ok=True)
-    done = subprocess.run(
-        [
-            require(),
-            f"--duration={seconds * 1000:.0f}ms",
-            f"--warm-up-time={WARM_UP_MS}ms",
-            f"--data={body_path}",
-            f"--log-file={log_path}",
-            *options,
-            url,
-        ],
-        capture_output=True,
-        text=True,
-        timeout=RUN_TIMEOUT_S + seconds,
-        check=False,
-    )
+    command = [require(), f"--data={body_path}", *options, url]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=RUN_TIMEOUT_S + seconds, check=False)
     report = done.stdout
     counts = re.search(r"requests: .* (\d+) done, (\d+) succeeded, (\d+) failed, (\d+) errored, (\d+) timeout", report)
     data_bytes = re.search(r"\((\d+)\) data", report)
@@ -108,11 +116,4 @@ def post(url: str, body: bytes, options: list[str], seconds: float, directory: P
     # A gRPC error is an answer without data; an OK one carries at least the prefix and a header.
     if int(data_bytes[1]) < done_count * 6:
         raise SystemExit(f"{url}: {done_count} answers had only {data_bytes[1]} bytes of data:\n{report}")
-    latencies_ms = sorted(int(line.split()[2]) / 1000 for line in log_path.read_text().splitlines())
-    return Run(
-        requests_per_s=done_count / seconds,
-        done_count=done_count,
-        latency_ms_median=statistics.median(latencies_ms),
-        latency_ms_p99=latencies_ms[int(len(latencies_ms) * 0.99)],
-        latency_ms_max=latencies_ms[-1],
-    )
+    return done_count

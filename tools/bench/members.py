@@ -4,17 +4,16 @@ Processor time per request is measured, too.  It limits the rates when three ser
 and hardly depends on other work of the machine.
 """
 
-import os
 import statistics
 import time
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Final
 
 from actcd.proto import rpc_pb2
 from tests.e2e.client import connect
 from tests.e2e.cluster import Cluster, MemberProcess, Writer
 from tools.bench import h2load, load
+from tools.bench.processor_time import processor_s
 from tools.bench.rows import PUT, READ_KEY, Bench, Row
 
 MEMBERS_COUNT: Final = 3
@@ -118,9 +117,3 @@ def _leaderless_s(cluster: Cluster) -> float:
         gaps_s.append(writer.gap_s)
         cluster.restart(leader)
     return statistics.median(gaps_s)
-
-
-def processor_s(pid: int) -> float:
-    """Return the user and system time of all threads of a process, in seconds; from /proc."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -10,8 +10,8 @@ from typing import Final
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import Stubs, connect
 from tests.e2e.harness import Server, running
-from tools.bench.members import processor_s
 from tools.bench.old_revisions import END, FIRST, TIMEOUT_S, pods, write, write_all
+from tools.bench.processor_time import processor_s
 from tools.bench.rows import Bench
 
 PAGED_COUNT: Final = 100_000

@@ -59,7 +59,10 @@ def _lines(units: Mapping[str, str], figures: Figures) -> list[list[str]]:
 
 def table(units: Mapping[str, str], figures: Figures) -> str:
     """Return the figures in columns, for a terminal."""
-    lines = _lines(units, figures)
+    return columns(_lines(units, figures))
+
+
+def columns(lines: Sequence[Sequence[str]]) -> str:
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     return "\n".join(
         "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip() for line in lines

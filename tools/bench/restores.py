@@ -4,7 +4,6 @@ etcdutl mostly copies the file, and leaves the index of the keys to the start.  
 """
 
 import os
-import resource
 import shutil
 import subprocess
 from collections.abc import Mapping
@@ -16,6 +15,7 @@ from actcd import Client
 from tests.e2e import releases
 from tests.e2e.harness import ACTCD, Server, initial_cluster, running
 from tools.bench import load
+from tools.bench.processor_time import children_s
 from tools.bench.rows import Bench, Row
 
 STORES: Final = {
@@ -42,11 +42,11 @@ def _measure(bench: Bench) -> Mapping[str, float]:
         folder = bench.directory / "restore"
         snapshot = _saved(Server(bench.server.program, folder / "source"), count, value_bytes)
         with closing(Server(bench.server.program, folder / "target")) as target:
-            began_ms = _children_ms()
+            began_s = children_s()
             _restore(snapshot, target)
-            figures[COMMAND.format(store)] = _children_ms() - began_ms
+            figures[COMMAND.format(store)] = (children_s() - began_s) * 1000
             _start_and_read(target, count)
-            figures[WITH_START.format(store)] = _children_ms() - began_ms
+            figures[WITH_START.format(store)] = (children_s() - began_s) * 1000
         shutil.rmtree(folder)
     return figures
 
@@ -78,8 +78,3 @@ def _start_and_read(target: Server, keys_count: int) -> None:
     target.kill()
     if found_count != keys_count:
         raise SystemExit(f"the restored member has {found_count} of {keys_count} keys")
-
-
-def _children_ms() -> float:
-    used = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return (used.ru_utime + used.ru_stime) * 1000

@@ -1,0 +1,1 @@
+"""The processor time of every feature at two sizes, beside etcd: `python -m tools.bench.breadth`."""
