@@ -134,7 +134,7 @@ def _copy_live(
     begin, count = 0, len(source)
     while begin < count:
         end = source.position_after(begin, READ_SIZE_BYTES_MAX, min(count, begin + _POSITIONS_BETWEEN_RESTS))
-        live = deleted.drop(list(range(begin, end)), source, begin, end)
+        live = deleted.drop(lambda first, last: list(range(first, last)), source, begin, end)
         if live:
             before = target.end
             target.copy_from(source, live)

@@ -7,6 +7,8 @@ from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import CURRENT, HISTORY
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
+from actcd.core.mvcc.upkeep.kept_revisions import _history_is_cheaper
+from actcd.core.steps import finish
 
 KEYS_COUNT = 1000
 
@@ -30,10 +32,26 @@ def put(store, count):
     store.flush()
 
 
-@pytest.mark.parametrize(
+CASES = pytest.mark.parametrize(
     ("changes_count", "back", "rows_max"),
     [(1, 0, 5), (20, 0, 25), (20, 10, 35), (5 * KEYS_COUNT, 0, KEYS_COUNT + 5), (5 * KEYS_COUNT, 10, KEYS_COUNT + 35)],
 )
+
+
+@CASES
+def test_with_an_index_the_choice_reads_no_compacted_record(changes_count, back, rows_max, monkeypatch):
+    store = Store.open(CountingBackend())
+    put(store, KEYS_COUNT)
+    store.build_key_index_step(2 * KEYS_COUNT)
+    put(store, changes_count)
+    view, firsts = store.view(), []
+    sizes = type(view).revision_part_sizes
+    monkeypatch.setattr(type(view), "revision_part_sizes", lambda *given: firsts.append(given[1]) or sizes(*given))
+    assert finish(_history_is_cheaper(view, store.revision - back, KEYS_COUNT + 1)) == (rows_max < KEYS_COUNT)
+    assert min(firsts) > KEYS_COUNT + 1
+
+
+@CASES
 def test_a_hash_scans_the_fewer_rows(changes_count, back, rows_max):
     backend = CountingBackend()
     store = Store.open(backend)
