@@ -20,11 +20,13 @@ from actcd.cli.tools.output import table
 from actcd.core.printable import printable
 from actcd.core.sizes import human_size
 from actcd.proto import rpc_pb2
+from actcd.proto.kv_pb2 import KeyValue
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from actcd.proto.kv_pb2 import Event, KeyValue
+    from actcd.client.items import Item
+    from actcd.proto.kv_pb2 import Event
 
 Line = bytes | str
 
@@ -343,7 +345,7 @@ def _text(value: bool) -> str:
 
 
 def _json(answer: Response, options: PrintOptions) -> Iterator[Line]:
-    text = json.dumps(_named(answer, options), separators=(",", ":"), ensure_ascii=False)
+    text = json.dumps(_named(answer, options), separators=(",", ":"), ensure_ascii=False, check_circular=False)
     for character in "<>&\u2028\u2029":  # Go's encoder escapes them for use in HTML
         text = text.replace(character, f"\\u{ord(character):04x}")
     yield text
@@ -393,15 +395,30 @@ def _named(answer: Response, options: PrintOptions) -> object:
 
 def _message(message: Message) -> dict[str, Any]:
     """Return the fields of *message* that are set, with the names of Go's encoder."""
+    if isinstance(message, KeyValue):
+        return key_fields(message.key, message)
     named: dict[str, Any] = {}
     for field, value in message.ListFields():
         if field.message_type is not None:
-            named[field.name] = [_message(each) for each in value] if field.is_repeated else _message(value)
+            named[field.name] = list(map(_message, value[:])) if field.is_repeated else _message(value)
         elif isinstance(value, bytes):
             named[field.name] = _base64(value)
         else:
             named[field.name] = list(value) if field.is_repeated else value
     return {"Response": named} if isinstance(message, rpc_pb2.ResponseOp) else named
+
+
+def key_fields(key: bytes, kv: KeyValue | Item) -> dict[str, Any]:
+    """Return the fields of a key that are set.  Responses have many keys, for which descriptors are too slow."""
+    named = {
+        "key": _base64(key),
+        "create_revision": kv.create_revision,
+        "mod_revision": kv.mod_revision,
+        "version": kv.version,
+        "value": _base64(kv.value),
+        "lease": kv.lease,
+    }
+    return {name: value for name, value in named.items() if value}
 
 
 def _protobuf(answer: Response, _options: PrintOptions) -> Iterator[Line]:
