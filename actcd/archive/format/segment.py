@@ -134,11 +134,15 @@ class Segment:
                 if row.kv.startswith(start):
                     yield row
 
-    def rows_with_prefix(self, prefix: bytes) -> Iterator[Row]:
-        """Yield all rows of the keys that begin with *prefix*, in order."""
-        for number in self._numbers_of(prefix, None):
+    def rows_with_prefix(self, prefix: bytes, last_revision: int | None = None) -> Iterator[Row]:
+        """Yield the rows of the keys that begin with *prefix*, in order. Blocks of later revisions are not read."""
+        last = self.last_revision if last_revision is None else last_revision
+        for number in self._numbers_of(prefix, None) if prefix else range(len(self._row_blocks)):
+            if int(self._row_blocks[number].first) > last:
+                return
             for row in self._block_rows(self._row_blocks[number]):
-                if row.kv and key_of(row.kv).startswith(prefix):  # the mark of a raised revision is no key
+                # The mark of a raised revision is no key.
+                if row.kv and row.revision <= last and key_of(row.kv).startswith(prefix):
                     yield row
 
     def _numbers_of(self, key: bytes, last: bytes | None) -> Sequence[int]:

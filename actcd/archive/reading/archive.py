@@ -20,6 +20,7 @@ from actcd.archive.reading.state import State
 from actcd.client.items import Item, Text, encode
 from actcd.client.log import warn_once
 from actcd.core.mvcc.record import decode_kv
+from actcd.core.tuples import make_tuple
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -191,7 +192,7 @@ class Archive:
             live: dict[bytes, Row] = {}
             for rows in self.listing.each(
                 (cover.base, *cover.changes),
-                lambda segment: [row for row in segment.rows_with_prefix(prefix) if row.revision <= point.revision],
+                lambda segment: list(segment.rows_with_prefix(prefix, point.revision)),
             ):
                 for row in rows:
                     if row.tombstone:
@@ -302,7 +303,7 @@ def item_of(row: Row) -> Item:
     """Return the key of a put as programs see it."""
     kv = decode_kv(row.kv)
     key = kv.key.decode("utf-8", "surrogateescape")
-    return Item(key, kv.value, row.revision, kv.create_revision, kv.version, kv.lease)
+    return make_tuple(Item, (key, kv.value, row.revision, kv.create_revision, kv.version, kv.lease))
 
 
 def change_of(row: Row, time_ms: int | None) -> Change:

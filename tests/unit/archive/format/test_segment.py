@@ -53,6 +53,8 @@ def test_all_rows_of_a_key_or_prefix_are_found(changes, block_size_bytes):
     for key in (b"", b"a", b"a/", b"a/b", b"b", b"c", b"\xff"):
         assert list(segment.rows_of(key)) == [row for row in rows if row.key == key]
         assert list(segment.rows_with_prefix(key)) == [row for row in rows if row.key.startswith(key)]
+        early = [row for row in rows if row.key.startswith(key) and row.revision <= 5]
+        assert list(segment.rows_with_prefix(key, 5)) == early
 
 
 def test_the_index_of_many_small_keys_is_written_in_parts(monkeypatch):
