@@ -55,7 +55,7 @@ class Pages:
         method = LOCAL_RANGE if request.serializable else RANGE
         answer = await self._connections.call(method, request, *self.interval, self._timeout_s)
         self._pager.turn(answer)
-        kvs = list(filter(own_filter.matches, answer.kvs))[: self._left_count] if own_filter else answer.kvs
+        kvs = list(filter(own_filter.matches, answer.kvs))[: self._left_count] if own_filter else answer.kvs[:]
         if self._filter is not None:
             self._filter.add_page(len(kvs), answer.count)
             self._filter.prepare(request)
@@ -64,7 +64,7 @@ class Pages:
         if self._left_count is not None:
             self._left_count -= len(kvs)
         self.has_next = answer.more and not self._is_sorted and self._left_count != 0
-        return Page([item_of(kv) for kv in kvs], request.revision, answer.count)
+        return Page(list(map(item_of, kvs)), request.revision, answer.count)
 
 
 async def read_pages(connections: Connections, request: rpc.RangeRequest) -> AsyncIterator[Page]:
