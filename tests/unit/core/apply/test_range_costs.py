@@ -10,12 +10,14 @@ from actcd.core.mvcc.store import Store
 from actcd.core.steps import finish
 from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
 from tests.support.fake_leases import FakeLeases
+from tests.support.sources import needs_sources
 
 COUNT, STEP = 100, 8
 FIRST = 2
 """The revision of the first put."""
 
 
+@needs_sources
 @pytest.mark.parametrize(
     ("is_reversed", "fields", "expected", "read_count_max"),
     [
@@ -47,5 +49,6 @@ def test_few_records_are_read(is_reversed, fields, expected, read_count_max, mon
 
     monkeypatch.setattr(type(view.reader), "resolve", counting)
     encoded = finish(range_response(view, RangeRequest(key=b"0", range_end=b"\0", **fields), b""))
-    assert [int(each.key) for each in RangeResponse.FromString(encoded).kvs] == expected
+    response = RangeResponse.FromString(encoded)
+    assert ([int(each.key) for each in response.kvs], response.more) == (expected, "limit" in fields)
     assert len(read) <= read_count_max

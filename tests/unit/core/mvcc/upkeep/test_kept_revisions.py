@@ -9,6 +9,7 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.core.mvcc.upkeep.kept_revisions import _history_is_cheaper
 from actcd.core.steps import finish
+from tests.support.sources import needs_sources
 
 KEYS_COUNT = 1000
 
@@ -39,6 +40,7 @@ CASES = pytest.mark.parametrize(
 
 
 @CASES
+@needs_sources
 def test_with_an_index_the_choice_reads_no_compacted_record(changes_count, back, rows_max, monkeypatch):
     store = Store.open(CountingBackend())
     put(store, KEYS_COUNT)
