@@ -345,7 +345,7 @@ def _text(value: bool) -> str:
 
 
 def _json(answer: Response, options: PrintOptions) -> Iterator[Line]:
-    text = json.dumps(_named(answer, options), separators=(",", ":"), ensure_ascii=False, check_circular=False)
+    text = json.dumps(_named(answer, options), separators=(",", ":"), ensure_ascii=False)
     for character in "<>&\u2028\u2029":  # Go's encoder escapes them for use in HTML
         text = text.replace(character, f"\\u{ord(character):04x}")
     yield text
