@@ -11,7 +11,6 @@ from base64 import b64encode
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.archive.moments import milliseconds, show_moment
-from actcd.cli.client.printing import key_fields
 from actcd.cli.client.quoting import quote
 from actcd.cli.tools.output import put_line
 from actcd.client.items import encode
@@ -57,7 +56,17 @@ def difference_line(difference: Difference) -> str:
 
 def item_fields(item: Item | None) -> dict[str, Any] | None:
     """Return a key for JSON."""
-    return None if item is None else key_fields(encode(item.key), item)
+    if item is None:
+        return None
+    fields = {
+        "key": _base64(encode(item.key)),
+        "create_revision": item.create_revision,
+        "mod_revision": item.mod_revision,
+        "version": item.version,
+        "value": _base64(item.value),
+        "lease": item.lease,
+    }
+    return {name: value for name, value in fields.items() if value}
 
 
 def change_fields(change: Change) -> dict[str, Any]:

@@ -25,11 +25,12 @@ from actcd.proto.kv_pb2 import KeyValue
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from actcd.client.items import Item
     from actcd.proto.kv_pb2 import Event
 
 Line = bytes | str
 
+_HTML_ESCAPES: Final = {code: f"\\u{code:04x}" for code in map(ord, "<>&\u2028\u2029")}
+"""Go's encoder escapes these characters for use in HTML."""
 _EVENTS: Final = ("PUT", "DELETE")
 _MEMBERS_HEAD: Final = ("ID", "STATUS", "NAME", "PEER ADDRS", "CLIENT ADDRS", "IS LEARNER")
 _STATUS_HEAD: Final = (
@@ -345,14 +346,39 @@ def _text(value: bool) -> str:
 
 
 def _json(answer: Response, options: PrintOptions) -> Iterator[Line]:
-    text = json.dumps(_named(answer, options), separators=(",", ":"), ensure_ascii=False)
-    for character in "<>&\u2028\u2029":  # Go's encoder escapes them for use in HTML
-        text = text.replace(character, f"\\u{ord(character):04x}")
-    yield text
+    yield "".join(_json_pieces(_named(answer, options)))
+
+
+def _json_pieces(value: object) -> Iterator[str]:
+    """Yield *value* as JSON.  Keys and values are most of it, and as Base64 they need no search for escapes."""
+    if isinstance(value, KeyValue):
+        fields = (
+            f',"key":"{_base64(key)}"' if (key := value.key) else "",
+            f',"create_revision":{created}' if (created := value.create_revision) else "",
+            f',"mod_revision":{modified}' if (modified := value.mod_revision) else "",
+            f',"version":{version}' if (version := value.version) else "",
+            f',"value":"{_base64(content)}"' if (content := value.value) else "",
+            f',"lease":{lease}' if (lease := value.lease) else "",
+        )
+        yield f"{{{''.join(fields)[1:]}}}"
+    elif isinstance(value, dict):
+        yield "{"
+        for at, (name, each) in enumerate(value.items()):
+            yield f',"{name}":' if at else f'"{name}":'
+            yield from _json_pieces(each)
+        yield "}"
+    elif isinstance(value, list):
+        yield "["
+        for at, each in enumerate(value):
+            yield "," if at else ""
+            yield from _json_pieces(each)
+        yield "]"
+    else:
+        yield json.dumps(value, ensure_ascii=False).translate(_HTML_ESCAPES)
 
 
 def _named(answer: Response, options: PrintOptions) -> object:
-    """Return *answer* as JSON types.  Most fields have the names of the API, some those of etcd's Go client."""
+    """Return *answer* as JSON types and KeyValues.  Most names are those of the API, some of etcd's Go client."""
     match answer:
         case [EndpointStatus(), *_]:
             return [{"Endpoint": endpoint, "Status": _message(status)} for endpoint, status in answer]
@@ -395,30 +421,17 @@ def _named(answer: Response, options: PrintOptions) -> object:
 
 def _message(message: Message) -> dict[str, Any]:
     """Return the fields of *message* that are set, with the names of Go's encoder."""
-    if isinstance(message, KeyValue):
-        return key_fields(message.key, message)
     named: dict[str, Any] = {}
     for field, value in message.ListFields():
-        if field.message_type is not None:
-            named[field.name] = list(map(_message, value[:])) if field.is_repeated else _message(value)
+        if field.message_type is KeyValue.DESCRIPTOR:
+            named[field.name] = value[:] if field.is_repeated else value
+        elif field.message_type is not None:
+            named[field.name] = [_message(each) for each in value] if field.is_repeated else _message(value)
         elif isinstance(value, bytes):
             named[field.name] = _base64(value)
         else:
             named[field.name] = list(value) if field.is_repeated else value
     return {"Response": named} if isinstance(message, rpc_pb2.ResponseOp) else named
-
-
-def key_fields(key: bytes, kv: KeyValue | Item) -> dict[str, Any]:
-    """Return the fields of a key that are set.  Responses have many keys, for which descriptors are too slow."""
-    named = {
-        "key": _base64(key),
-        "create_revision": kv.create_revision,
-        "mod_revision": kv.mod_revision,
-        "version": kv.version,
-        "value": _base64(kv.value),
-        "lease": kv.lease,
-    }
-    return {name: value for name, value in named.items() if value}
 
 
 def _protobuf(answer: Response, _options: PrintOptions) -> Iterator[Line]:
