@@ -5,6 +5,7 @@ from itertools import combinations
 from types import SimpleNamespace
 
 from actcd.storage.records.omitted import Omitted
+from tests.support.sources import needs_sources
 
 FILES = [[(5, 0), (5, 2), (6, 1), (8, 0)], [(9, 0), (10, 0)]]
 STORED = [place for places in FILES for place in places]
@@ -27,6 +28,7 @@ def pieces_without(places):
     return pieces, read
 
 
+@needs_sources
 def test_exactly_the_omitted_records_are_dropped_and_only_pieces_with_others_are_read():
     candidates = sorted(STORED + MISSING)
     for count in range(len(candidates) + 1):
