@@ -18,14 +18,17 @@ from actcd.cli.tools.output import table
 from actcd.core.printable import printable
 from actcd.core.sizes import human_size
 from actcd.proto import rpc_pb2
+from actcd.proto.kv_pb2 import KeyValue
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from actcd.proto.kv_pb2 import Event, KeyValue
+    from actcd.proto.kv_pb2 import Event
 
 Line = bytes | str
 
+_HTML_ESCAPES: Final = {code: f"\\u{code:04x}" for code in map(ord, "<>&\u2028\u2029")}
+"""Go's encoder escapes these characters for use in HTML."""
 _EVENTS: Final = ("PUT", "DELETE")
 _MEMBERS_HEAD: Final = ("ID", "STATUS", "NAME", "PEER ADDRS", "CLIENT ADDRS", "IS LEARNER")
 _STATUS_HEAD: Final = (
@@ -341,16 +344,41 @@ def _text(value: bool) -> str:
 
 
 def _json(answer: Response, options: PrintOptions) -> Iterator[Line]:
-    import json  # short commands start faster without it
+    yield "".join(_json_pieces(_named(answer, options)))
 
-    text = json.dumps(_named(answer, options), separators=(",", ":"), ensure_ascii=False)
-    for character in "<>&\u2028\u2029":  # Go's encoder escapes them for use in HTML
-        text = text.replace(character, f"\\u{ord(character):04x}")
-    yield text
+
+def _json_pieces(value: object) -> Iterator[str]:
+    """Yield *value* as JSON.  Keys and values are most of it, and as Base64 they need no search for escapes."""
+    if isinstance(value, KeyValue):
+        fields = (
+            f',"key":"{_base64(key)}"' if (key := value.key) else "",
+            f',"create_revision":{created}' if (created := value.create_revision) else "",
+            f',"mod_revision":{modified}' if (modified := value.mod_revision) else "",
+            f',"version":{version}' if (version := value.version) else "",
+            f',"value":"{_base64(content)}"' if (content := value.value) else "",
+            f',"lease":{lease}' if (lease := value.lease) else "",
+        )
+        yield f"{{{''.join(fields)[1:]}}}"
+    elif isinstance(value, dict):
+        yield "{"
+        for at, (name, each) in enumerate(value.items()):
+            yield f',"{name}":' if at else f'"{name}":'
+            yield from _json_pieces(each)
+        yield "}"
+    elif isinstance(value, list):
+        yield "["
+        for at, each in enumerate(value):
+            yield "," if at else ""
+            yield from _json_pieces(each)
+        yield "]"
+    else:
+        import json  # short commands start faster without it
+
+        yield json.dumps(value, ensure_ascii=False).translate(_HTML_ESCAPES)
 
 
 def _named(answer: Response, options: PrintOptions) -> object:
-    """Return *answer* as JSON types.  Most fields have the names of the API, some those of etcd's Go client."""
+    """Return *answer* as JSON types and KeyValues.  Most names are those of the API, some of etcd's Go client."""
     match answer:
         case [EndpointStatus(), *_]:
             return [{"Endpoint": endpoint, "Status": _message(status)} for endpoint, status in answer]
@@ -395,7 +423,9 @@ def _message(message: Message) -> dict[str, Any]:
     """Return the fields of *message* that are set, with the names of Go's encoder."""
     named: dict[str, Any] = {}
     for field, value in message.ListFields():
-        if field.message_type is not None:
+        if field.message_type is KeyValue.DESCRIPTOR:
+            named[field.name] = value[:] if field.is_repeated else value
+        elif field.message_type is not None:
             named[field.name] = [_message(each) for each in value] if field.is_repeated else _message(value)
         elif isinstance(value, bytes):
             named[field.name] = _base64(value)
