@@ -48,6 +48,7 @@ class MemberClient(Client):
             token=token and (lambda: token),  # with a function, a call is repeated if the permissions change meanwhile
             headers=tuple(headers.items()),
             headers_of=None if write_headers is None else partial(_headers_of, write_headers),
+            keeps_cluster=False,  # there is no other one, and the audit log would show the check as a refused call
         )
         self._connections = Connections.of(settings, Login())
         self._caller = self._connections.calls

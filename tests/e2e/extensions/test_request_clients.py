@@ -141,3 +141,16 @@ def test_a_connection_that_has_ended_while_it_was_idle_is_replaced(node):
     run(node, "ann", lambda client: client.get("ann/first"))
     Runner.at(node).node.links._spares[0]._socket.shutdown(socket.SHUT_RDWR)
     assert run(node, "ann", lambda client: client.put("ann/next", ""))[0] == 204
+
+
+def test_further_connections_add_no_refused_call_to_the_audit_log(node):
+    def work(client):
+        client.get("ann/first")
+        client.watch("ann/second")
+
+    run(node, "ann", lambda client: client.get("ann/first"))
+    status, address = run(node, "ann", work)
+    calls = Runner.at(node).calls
+    wait_for(lambda: any(b"ann/second" in call.request for call in calls), WAIT_S, "the watch is audited")
+    assert status == 204
+    assert {(call.user, call.status.code) for call in calls if call.peer == address} == {("ann", 0)}
