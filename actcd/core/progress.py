@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 ReportProgress = Callable[[str, int, int], None]
 """Is called often, with the stage, the amount done in it, and its total, or 0 if that is unknown.
 
-The name of a stage begins with its unit, as in "bytes read" or "keys counted".
+The name of a stage begins with its unit, as in "bytes read" or "rows deleted".
 """
 
 _ITEMS_PER_REPORT: Final = 100

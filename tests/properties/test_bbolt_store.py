@@ -20,7 +20,7 @@ from actcd.core.mvcc.upkeep.rebuild import rebuild
 from actcd.core.mvcc.watch.history import History
 from actcd.core.steps import finish
 from actcd.storage.bbolt.export import Export, export
-from actcd.storage.bbolt.load import NotAStore, import_into
+from actcd.storage.bbolt.load import Database, NotAStore, import_database, import_into
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.reader import BoltFile
 
@@ -102,7 +102,12 @@ def test_a_store_survives_export_and_import(history: History) -> None:
     with TemporaryDirectory() as directory:
         path = Path(directory) / "db"
         assert export(store.view(), path) == path.stat().st_size
-        import_into(path, copy)
+        imported = import_into(path, copy)
+        with BoltFile(path) as file:
+            database = Database("state", [(name, file.items(name)) for name in file.buckets])
+            assert import_database(database, without_file := MemoryBackend()) == imported
+    assert list(without_file.scan(b"", b"\xff")) == list(copy.scan(b"", b"\xff"))
+    assert imported.key_count == store.view().count(b"\0", b"\0")
     opened = Store.open(copy)
     assert content(opened) == content(store)
     assert opened.revision == store.revision
@@ -141,7 +146,7 @@ def test_a_raised_revision_without_a_key_is_imported(tmp_path: Path) -> None:
     store.revision = 1000
     export(store.view(), tmp_path / "db")
     copy = MemoryBackend()
-    import_into(tmp_path / "db", copy)
+    assert import_into(tmp_path / "db", copy).key_count == 1
     opened = Store.open(copy)
     assert opened.revision == 1000
     assert len(opened.view().range(b"\x00", b"\x00")) == 1
@@ -202,3 +207,13 @@ def test_invalid_records_are_rejected(tmp_path: Path, key: bytes, kv: bytes) -> 
     export(view, tmp_path / "db")
     with pytest.raises(NotAStore, match=r"contains an invalid record at offset \d+: "):
         import_into(tmp_path / "db", MemoryBackend())
+    with pytest.raises(NotAStore, match="state contains an invalid record at item 1: "):
+        import_database(Database("state", [(b"key", [(key, kv)])]), MemoryBackend())
+
+
+@pytest.mark.parametrize("bucket", [b"key", b"lease"])
+@pytest.mark.parametrize("revision", [2, 3])
+def test_items_that_do_not_ascend_are_rejected(bucket, revision):
+    items = [(record_key(each, 0)[1:], b"") for each in (3, revision)]
+    with pytest.raises(NotAStore, match=r"state is damaged at item 2: the key .* follows"):
+        import_database(Database("state", [(bucket, items)]), MemoryBackend())

@@ -1,4 +1,4 @@
-"""Restore a state of an archive as a snapshot file, which etcdutl and `actcd snapshot restore` accept.
+"""Restore a state of an archive as etcd's buckets, or as a snapshot file for etcdutl and `actcd snapshot restore`.
 
 All segments are read and checked before anything is written. Memory does not depend on the size of the store; segments
 are copied to a temporary folder first (copies.py).
@@ -24,6 +24,7 @@ from actcd.core.mvcc.upkeep.rebuild import batches
 from actcd.core.progress import ReportProgress, counted
 from actcd.files.streams import new_file
 from actcd.proto.rpc_pb2 import CORRUPT, AlarmMember
+from actcd.storage.bbolt.load import Database
 from actcd.storage.bbolt.writer import write_buckets
 
 if TYPE_CHECKING:
@@ -193,6 +194,16 @@ def _last_before(archive: Archive, intact: Timeline, point: Point) -> str:
     return f"the last state before that is revision {before[-1]}{made}: restore it with --revision {before[-1]}"
 
 
+def database_of(plan: Plan, progress: ReportProgress) -> Database:
+    """Return the state as etcd's buckets, which are read from the segments on demand. That may raise ArchiveError."""
+    row_count = plan.size.row_count
+    buckets = (
+        (name.encode(), counted(items, progress, "revisions written", row_count) if name == KEY else items)
+        for name, items in plan.state.buckets(progress=progress)
+    )
+    return Database(f"the archived state of revision {plan.point.revision}", buckets)
+
+
 def write_snapshot(plan: Plan, path: Path, progress: ReportProgress) -> int:
     """Durably write the state to a new file, followed by its SHA-256 as in snapshots of etcd. Return the size in bytes.
 
@@ -203,6 +214,5 @@ def write_snapshot(plan: Plan, path: Path, progress: ReportProgress) -> int:
 
 
 def _buckets(plan: Plan, progress: ReportProgress) -> Iterator[tuple[bytes, Iterator[list[bytes]]]]:
-    for name, items in plan.state.buckets(progress=progress):
-        reported = counted(items, progress, "revisions written", plan.size.row_count) if name == KEY else items
-        yield name.encode(), (list(chain.from_iterable(batch)) for batch in batches(reported))
+    for name, items in database_of(plan, progress).buckets:
+        yield name, (list(chain.from_iterable(batch)) for batch in batches(items))

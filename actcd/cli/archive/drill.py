@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from actcd.archive.errors import ArchiveError
-from actcd.archive.reading.restoring import prepare
+from actcd.archive.reading.restoring import database_of, prepare
 from actcd.cli.archive.common import IDENTITY, TIMELINE, URL, described, filled_option, opened, place, reported
 from actcd.cli.archive.points import noted_points
-from actcd.cli.archive.restore import save_state
+from actcd.cli.archive.restore import note_unknown_leases
 from actcd.cli.client.errors import CommandError
 from actcd.cli.command import Command
 from actcd.cli.data.new_directory import RestoreError
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from actcd.cli.command import Invocation
 
 _ROOM: Final = "room for up to four times the store, plus 100 MB"
-"""For the segments from a bucket, the snapshot, the copy's store, and its log."""
+"""For the segments from a bucket, the copy's store, and its log."""
 _WORK_DIR: Final = filled_option(
     "work-dir",
     f"Folder for the copy, with {_ROOM}; by default $TMPDIR, or else /tmp",
@@ -69,8 +69,9 @@ def _run(archive: Archive, folder: Path, progress: ProgressLine) -> None:
     raise_limit_fully()
     plan = _intact_state(archive, folder, progress)
     with Copy(folder / "copy") as copy:
-        copy.restore(lambda work: _snapshot(plan, work / "snapshot", progress), progress)
+        copy.restore(database_of(plan, progress), progress)
         progress.clear()
+        note_unknown_leases(plan)
         copy.start()
         elapsed_s = time.monotonic() - began_s
         _report(f"restored and started a copy in {elapsed_s:.1f} s")
@@ -94,11 +95,6 @@ def _intact_state(archive: Archive, folder: Path, progress: ProgressLine) -> Pla
         f"restoring {described(point)}: {plan.size.row_count} revisions of keys, {human_size(plan.size.size_bytes)}"
     )
     return plan
-
-
-def _snapshot(plan: Plan, path: Path, progress: ProgressLine) -> Path:
-    save_state(plan, path, progress)
-    return path
 
 
 def _report(text: str) -> None:

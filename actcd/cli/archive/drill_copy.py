@@ -26,11 +26,12 @@ from actcd.net.ports import LOOPBACK
 from actcd.proto.rpc_pb2 import HashKVRequest, RangeRequest
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Mapping
+    from collections.abc import Iterator, Mapping
 
     from actcd.archive.reading.state import State
     from actcd.config.schema import Config
     from actcd.core.progress import ReportProgress
+    from actcd.storage.bbolt.load import Database
 
 _NAME: Final = "drill"
 _CERTIFICATE_DAYS: Final = 7
@@ -112,7 +113,7 @@ class Copy:
         with _failures():
             self._node.close()
 
-    def restore(self, make_snapshot: Callable[[Path], Path], progress: ReportProgress) -> None:
+    def restore(self, database: Database, progress: ReportProgress) -> None:
         """Create the data directory. It keeps its revisions, so that they can be compared."""
         options = RestoreOptions(
             snapshot=Path(),
@@ -124,7 +125,7 @@ class Copy:
             initial_advertise_peer_urls=parse_urls(self._node.peer_url),
             revision_bump=0,
         )
-        restore(options, DISK, progress, make_snapshot)
+        restore(options, DISK, progress, lambda _: database)
 
     def start(self) -> None:
         """Wait until the member serves clients. Raises CopyFailed."""

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.archive.moments import show_moment
-from actcd.archive.reading.restoring import prepare, write_snapshot
+from actcd.archive.reading.restoring import database_of, prepare, write_snapshot
 from actcd.archive.reading.state import UNKNOWN_TTL_S
 from actcd.cli.archive.common import (
     AT,
@@ -58,6 +58,7 @@ if TYPE_CHECKING:
     from actcd.archive.reading.restoring import Plan
     from actcd.cli.command import Invocation
     from actcd.cli.option import Option
+    from actcd.storage.bbolt.load import Database
 
 OLD_USERS = switch(
     "accept-old-users", "Restore the keys even if the archive has only earlier users and roles, or those of a copy"
@@ -110,14 +111,14 @@ def _to_directory(given: Invocation, url: str, progress: ProgressLine) -> None:
         options = replace(options, seen_revision=max(each.last_revision for each in archive.catalog.timelines))
     plans: list[Plan] = []
 
-    def make_snapshot(folder: Path) -> Path:
+    def open_database(folder: Path) -> Database:
         plans.append(_prepared(given, archive, folder, options.data_dir, progress))
-        save_state(plans[0], folder / "snapshot", progress)
-        return folder / "snapshot"
+        return database_of(plans[0], progress)
 
     raise_limit_fully()
-    restored = restore(options, PosixFileSystem(), progress, make_snapshot)
+    restored = restore(options, PosixFileSystem(), progress, open_database)
     progress.clear()
+    note_unknown_leases(plans[0])
     point = plans[0].point
     put_restored(described(point), options, restored)
     if "," in given[INITIAL_CLUSTER]:
@@ -157,9 +158,14 @@ def save_state(plan: Plan, path: Path, progress: ProgressLine) -> int:
     """Write the snapshot *path*, and return its size in bytes."""
     size_bytes = write_snapshot(plan, path, progress)
     progress.clear()
+    note_unknown_leases(plan)
+    return size_bytes
+
+
+def note_unknown_leases(plan: Plan) -> None:
+    """Print a note if leases have no TTL, which is known once the state was written."""
     if count := len(plan.state.unknown_leases):
         print_note(f"the archive has no TTL for the leases of {count} keys: they get {UNKNOWN_TTL_S} s")
-    return size_bytes
 
 
 RESTORE = Command(

@@ -1,4 +1,4 @@
-"""Create a store from a bbolt file, such as a snapshot of etcd or actcd.
+"""Create a store from a bbolt file, such as a snapshot of etcd or actcd, or from the buckets of such a file.
 
 Records and buckets are copied byte for byte, so hashes stay the same. All other rows are derived. bbolt has no
 checksums of its own, so each record is checked for everything that the store relies on: a file that passes can be
@@ -11,6 +11,7 @@ everything else is durable. So a store without it is recognized as incomplete (s
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable  # noqa: TC003 - Database needs it at run time, if compiled
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, Bucket, revision_at
@@ -24,13 +25,14 @@ from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.bbolt.reader import BoltFile, HashCheck
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterator
     from pathlib import Path
 
     from actcd.core.mvcc.backend import Backend
     from actcd.files.filesystem import FileSystem
 
     Changes = Iterable[tuple[bytes, bytes | None]]
+    Located = Iterable[tuple[bytes, bytes, int]]
 
 _NUMBER_BYTES_MAX: Final = 9
 """The longest varint that is not negative."""
@@ -42,16 +44,26 @@ _KNOWN = {bucket.bucket_name.encode(): bucket for bucket in Bucket}
 
 
 class NotAStore(BoltError):
-    """A valid bbolt file whose contents are not etcd's, or are damaged.
+    """A valid bbolt file or a Database whose contents are not etcd's, or are damaged.
 
-    The text names the file, the offset and the error.
+    The text names the source, the position and the error.
     """
+
+
+class Database(NamedTuple):
+    """The contents of a bbolt file, without the file."""
+
+    name: str
+    """For messages."""
+    buckets: Iterable[tuple[bytes, Iterable[tuple[bytes, bytes]]]]
+    """The name and the items of each bucket. They can be read once, in this order."""
 
 
 class Imported(NamedTuple):
     """Statistics of an import."""
 
-    record_count: int
+    key_count: int
+    """Number of live keys."""
     unknown_buckets: tuple[str, ...]
     """Buckets that were not imported, because this version does not know them."""
 
@@ -74,42 +86,71 @@ def import_into(
     together with the applied index, so that the store is never complete without them. Raises BoltError or OSError,
     after which the backend is incomplete.
     """
-    derivation = Derivation(backend)
-    applied: list[tuple[bytes, bytes | None]] = []
     with BoltFile(path, fs, hash_check, progress, "bytes imported") as file:
         if KEY_BUCKET not in file.buckets:
             raise NotAStore(f"{path} is not a database of etcd: it has no bucket 'key'")
-        record_count = 0
-        for batch in batches(_records(file, path)):
-            backend.write(batch)
-            derivation.add(batch)
-            record_count += len(batch)
-        for name in file.buckets:
-            if name in _KNOWN:
-                for batch in batches(_bucket_items(file, path, _KNOWN[name])):
-                    applied += [item for item in batch if item[0] == APPLIED_INDEX]
-                    backend.write([item for item in batch if item[0] != APPLIED_INDEX])
-        unknown = tuple(name.decode(errors="replace") for name in file.buckets if name not in {*_KNOWN, KEY_BUCKET})
+        buckets = [(name, file.located_items(name)) for name in file.buckets]
+        return _import(buckets, backend, last, str(path), "offset")
+
+
+def import_database(database: Database, backend: Backend, last: Callable[[], Changes] = no_changes) -> Imported:
+    """Like import_into(), with the same checks of the items."""
+    return _import(_numbered_buckets(database), backend, last, database.name, "item")
+
+
+def _numbered_buckets(database: Database) -> Iterator[tuple[bytes, Located]]:
+    for name, items in database.buckets:
+        yield name, _numbered(items, database.name)
+
+
+def _numbered(items: Iterable[tuple[bytes, bytes]], source: str) -> Located:
+    """Yield *items* with their numbers, and check that the keys are ascending, as BoltFile does."""
+    previous = b""
+    for number, (key, value) in enumerate(items, 1):
+        if key <= previous:
+            raise NotAStore(f"{source} is damaged at item {number}: the key {key!r} follows {previous!r}")
+        yield key, value, number
+        previous = key
+
+
+def _import(
+    buckets: Iterable[tuple[bytes, Located]], backend: Backend, last: Callable[[], Changes], source: str, unit: str
+) -> Imported:
+    """Check and write *buckets*. Errors name the *source*, and the position of an item in this *unit*."""
+    derivation = Derivation(backend)
+    applied: list[tuple[bytes, bytes | None]] = []
+    unknown: list[str] = []
+    for name, items in buckets:
+        if name == KEY_BUCKET:
+            for batch in batches(_records(items, source, unit)):
+                backend.write(batch)
+                derivation.add(batch)
+        elif name in _KNOWN:
+            for batch in batches(_bucket_items(items, _KNOWN[name], source, unit)):
+                applied += [item for item in batch if item[0] == APPLIED_INDEX]
+                backend.write([item for item in batch if item[0] != APPLIED_INDEX])
+        else:
+            unknown.append(name.decode(errors="replace"))
     derivation.finish()
     backend.sync()
     backend.write([*applied, *last()], sync=True)
-    return Imported(record_count, unknown)
+    return Imported(derivation.key_count, tuple(unknown))
 
 
-def _records(file: BoltFile, path: Path) -> Iterable[tuple[bytes, bytes]]:
-    for key, kv, at in file.located_items(KEY_BUCKET):
+def _records(items: Located, source: str, unit: str) -> Iterable[tuple[bytes, bytes]]:
+    for key, kv, at in items:
         fault = record_fault(key, kv)
         if fault:
-            raise NotAStore(f"{path} contains an invalid record at offset {at}: {fault}")
+            raise NotAStore(f"{source} contains an invalid record at {unit} {at}: {fault}")
         yield RECORDS + key, kv
 
 
-def _bucket_items(file: BoltFile, path: Path, bucket: Bucket) -> Iterable[tuple[bytes, bytes]]:
-    for key, value, at in file.located_items(bucket.bucket_name.encode()):
+def _bucket_items(items: Located, bucket: Bucket, source: str, unit: str) -> Iterable[tuple[bytes, bytes]]:
+    for key, value, at in items:
         size_bytes = _META_SIZES_BYTES.get(key, len(value)) if bucket is Bucket.META else len(value)
         if size_bytes != len(value):
             fault = f"expected {size_bytes} bytes, found {len(value)}"
-            raise NotAStore(f"{path} has an invalid {key.decode(errors='replace')} at offset {at}: {fault}")
+            raise NotAStore(f"{source} has an invalid {key.decode(errors='replace')} at {unit} {at}: {fault}")
         yield bucket.prefix + key, value
 
 

@@ -15,6 +15,8 @@ from pyrage.x25519 import Identity
 from actcd import Client
 from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
+from actcd.archive.reading.restoring import database_of
+from actcd.archive.reading.state import State
 from actcd.cli.archive import drill_copy
 from actcd.cli.client import program
 from actcd.cli.client.errors import EXIT_FAILED, EXIT_INTERRUPTED
@@ -23,6 +25,7 @@ from actcd.daemon.embed import Node, StartError
 from tests.e2e.harness import ACTCD, wait_for
 from tests.e2e.small_disks import small_disk
 from tests.support.archives import Source
+from tests.support.segments import segment_in
 
 pytestmark = pytest.mark.e2e
 
@@ -167,7 +170,7 @@ def test_no_other_folder_replaces_a_missing_temporary_one(source, drill, work, m
     assert drill(source.objects.url, f"--work-dir={work}").endswith(PASSED)
 
 
-@pytest.mark.parametrize("size_bytes_max", [0, 100_000, 1_000_000], ids=["nothing", "no-snapshot", "no-log"])
+@pytest.mark.parametrize("size_bytes_max", [0, 100_000, 1_000_000], ids=["nothing", "no-store", "no-log"])
 def test_a_temporary_folder_without_room_fails(source, work, size_bytes_max):
     """A limit of the size of files stands in for a full disk, which only root can mount."""
     source.write((b"large", Random(0).randbytes(200_000)))
@@ -212,7 +215,7 @@ def test_a_copy_that_does_not_start_fails(source, drill, monkeypatch):
     ],
 )
 def test_a_copy_that_differs_fails(drill, tmp_path, monkeypatch, part, bucket, key, value):
-    """The restore gets the snapshot of a store with one difference."""
+    """The restore gets the state of a store with one difference."""
     true, false = Source(Folder(tmp_path / "true")), Source(Folder(tmp_path / "false"))
     for each in (true, false):
         each.store.bucket_put(Bucket.AUTH_USERS, b"root", b"\x0a\x04root\x1a\x04root")
@@ -221,8 +224,10 @@ def test_a_copy_that_differs_fails(drill, tmp_path, monkeypatch, part, bucket, k
             each.store.bucket_put(bucket, key, value)
         each.write((b"c", value if each is false and not bucket else b"1"))
         each.save()
-    assert program.run(["archive", "restore", false.objects.url, f"--snapshot-file={tmp_path / 'false.db'}"], {}) == 0
-    monkeypatch.setattr("actcd.cli.archive.drill._snapshot", lambda *_: tmp_path / "false.db")
+    state = State(false.revision, segment_in(false.segment()[1]))
+    monkeypatch.setattr(
+        "actcd.cli.archive.drill.database_of", lambda plan, progress: database_of(plan._replace(state=state), progress)
+    )
     assert drill(true.objects.url).endswith(f"the copy differs from the archive in its {part}\n")
 
 

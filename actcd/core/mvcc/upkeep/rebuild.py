@@ -74,6 +74,8 @@ class Derivation:
     """Derives rows from the records, which must be passed in order."""
 
     def __init__(self, backend: Backend) -> None:
+        self.key_count = 0
+        """Number of live keys, without the empty one, which only marks a raised revision."""
         self._backend = backend
         self._leased: dict[bytes, int] = {}
         """Live keys that have a lease."""
@@ -103,10 +105,13 @@ class Derivation:
         _, version, lease = (b"", 0, 0) if tombstone or not kv else succession(kv, key)
         live_key = CURRENT + key
         slot = hash(live_key) % _SEEN_SLOTS
+        before: bytes | None = None
         if self._seen[slot] and version != 1:
             before = rows[live_key] if live_key in rows else self._backend.get(live_key)
-            if before is not None:
-                rows[history_key(key, *revision_of_row(before))] = b""
+        if before is not None:
+            rows[history_key(key, *revision_of_row(before))] = b""
+        if key:
+            self.key_count += (0 if tombstone else 1) - (0 if before is None else 1)
         self._seen[slot] = 1
         if tombstone:
             rows[history_key(key, main, sub)] = TOMBSTONE
