@@ -5,11 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import google_crc32c
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from actcd.archive.reading.state import Size, State, measure
+from actcd.core.mvcc.backend import MemoryBackend
+from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
+from actcd.storage.bbolt.load import Database, import_database
 from tests.support.archives import Source
 from tests.support.segments import segment_in
 
@@ -90,3 +94,22 @@ def test_every_revision_is_restored(steps, base_after, compacts_later):
         compact_revision = min(max(state.compact_revision, 0) + compacts_later, revision)
         view = replayed(steps, revision, compact_revision).view()
         assert state.hash(compact_revision or -1) == hash_kv(view, 0, google_crc32c.extend)
+
+
+@pytest.mark.parametrize("keys_max", [0, 1, 2, 3])
+def test_deleted_keys_stay_deleted_if_the_restored_server_has_to_compact_them(keys_max):
+    source = Source()
+    source.write(*((key, b"1") for key in KEYS))
+    for key in KEYS:
+        source.write(deletes=[key])
+    source.write((b"a", b"2"))
+    source.compact(source.revision, removes=False)
+    state, backend = State(source.revision, segment_in(source.segment()[1])), MemoryBackend()
+    import_database(Database("state", ((name.encode(), items) for name, items in state.buckets(keys_max))), backend)
+    restored = Store.open(backend)
+    for store in (source.store, restored):
+        while not store.compaction_step(1000):
+            pass
+        store.flush()
+    assert restored.view().count(b"\0", b"\0") == 1
+    assert list(restored.view().revisions()) == list(source.store.view().revisions())

@@ -101,7 +101,7 @@ class State:
         names = {*self._base.buckets, *self._auth, KEY, _LEASE, _META}
         for name in sorted(names):
             if name == KEY:
-                yield name, self._items(self._kept(last), leases)
+                yield name, self._items(self._kept(last, is_complete=is_complete), leases)
             elif name == _LEASE:
                 leases |= {each: _lease(each, UNKNOWN_TTL_S) for each in self.unknown_leases.values()}
                 yield name, sorted((each.to_bytes(8, signed=True), value) for each, value in leases.items())
@@ -149,19 +149,22 @@ class State:
                     last[key] = _position(row)
         return last, is_complete
 
-    def _kept(self, last: dict[bytes, int]) -> Iterator[Row]:
-        """Yield the rows that remain after the last compaction. A tombstone at its revision is one of them."""
+    def _kept(self, last: dict[bytes, int], *, is_complete: bool) -> Iterator[Row]:
+        """Yield the rows that remain after the last compaction. A tombstone at its revision is one of them.
+
+        A key for which *last* had no room keeps its puts, so it needs its tombstones, too.
+        """
         compacted = self.compact_revision
         if compacted <= self._finished:
             return self.rows()
-        return chain(
-            (
-                row
-                for row in self.rows(0, compacted)
-                if (row.revision == compacted if row.tombstone else last.get(key_of(row.kv), 0) <= _position(row))
-            ),
-            self.rows(compacted + 1),
-        )
+
+        def remains(row: Row) -> bool:
+            changed = last.get(key_of(row.kv), 0)
+            if row.tombstone:
+                return row.revision == compacted or not (changed or is_complete)
+            return changed <= _position(row)
+
+        return chain(filter(remains, self.rows(0, compacted)), self.rows(compacted + 1))
 
     def _items(self, rows: Iterable[Row], leases: Mapping[int, bytes]) -> Items:
         """Yield *rows* as items, and collect the keys whose lease is not among *leases*."""
