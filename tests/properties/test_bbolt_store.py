@@ -17,6 +17,7 @@ from actcd.core.mvcc.key_encoding import ATTACHED, CURRENT, HISTORY, Bucket, aft
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_all, hash_kv
 from actcd.core.mvcc.upkeep.rebuild import rebuild
+from actcd.core.mvcc.watch.event import RevisionEvents
 from actcd.core.mvcc.watch.history import History
 from actcd.core.steps import finish
 from actcd.storage.bbolt.export import Export, export
@@ -150,7 +151,7 @@ def test_a_raised_revision_without_a_key_is_imported(tmp_path: Path) -> None:
     opened = Store.open(copy)
     assert opened.revision == 1000
     assert len(opened.view().range(b"\x00", b"\x00")) == 1
-    assert History(opened.view()).revised(3, 10, False) == [(1000, [])]
+    assert History(opened.view()).revised(3, 10, False) == [RevisionEvents(1000, [])]
     assert hash_kv(opened.view(), 0, google_crc32c.extend).revision == 1000
     _compact(opened, 1000, 9)
     assert dict(opened.view().revisions(1000)) == {record_key(1000, 0)[1:]: b""}
