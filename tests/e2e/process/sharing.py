@@ -20,7 +20,9 @@ from pathlib import PurePath
 from random import SystemRandom
 
 import pykka
+from librt.vecs import vec
 
+from actcd.core.value import Value
 from actcd.extension import ExtensionActor, guard, page
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.storage.plyvel import DB
@@ -32,6 +34,7 @@ MAILBOXES = ("LoopMailbox", "ThreadMailbox", "LoopDispatcher", "ThreadDispatcher
 HOLDERS = (
     tuple,
     frozenset,
+    Value,
     partial,
     types.BuiltinFunctionType,
     types.CellType,
@@ -40,7 +43,7 @@ HOLDERS = (
     types.MethodType,
 )
 """These never change, but their parts may."""
-CONTAINERS = (list, dict, set, deque, bytearray, array)
+CONTAINERS = (list, dict, set, deque, bytearray, array, vec)
 
 
 def is_ours(thing):

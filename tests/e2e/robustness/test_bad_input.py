@@ -36,6 +36,7 @@ from tests.e2e.differential import seeds
 from tests.e2e.harness import Server, actcd, real_etcd, running
 from tests.e2e.robustness.verdicts import (
     PATIENT_ENDS,
+    REFUSED_SINCE_3_7,
     STREAM_ENDS,
     agree,
     comparable_page,
@@ -71,6 +72,7 @@ EXCEPTIONS: Final = {
     "bodies with several faults": "The servers may report different ones. The maximum depth of JSON and the reported "
     "position of a base64 error may differ, too.",
     "base64 without padding or in the alphabet for URLs": "Accepted since etcd 3.6, rejected by 3.5.1. Never sent.",
+    "null, quoted numbers with spaces, and bytes as lists": "Rejected by 3.7, accepted by 3.5.1.",
     "progress requests in JSON": "See differential.py. Never sent to routes.",
     "streams that end before their first message": "3.5.1 reports an exceeded deadline in three different forms. "
     "Only the text is compared.",
@@ -233,6 +235,8 @@ def streams_agree(page: Page, theirs: list[Any], ours: list[Any]) -> bool:
         as_page = [(lines[0], json.dumps(lines[1], separators=(",", ":"))) for lines in (theirs, ours)]
         if pages_agree(page, *as_page):
             return True
+    if REFUSED_SINCE_3_7.search(str(ours)):
+        return True
     if "snapshot" in page.path and "etcdserver: too many requests" in str(ours):
         return True
     if re.search(rb'"filters":\s*\[[^]]*-\d', page.body) and "WatchRequest: illegal tag 0" in str(theirs):
