@@ -17,6 +17,7 @@ from actcd.actors.runtime.actor import NodeActor
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.view import View
 from actcd.core.mvcc.watch.event import ManyEvents
+from actcd.core.value import Value
 from tests.sim.cluster import run
 from tests.sim.host import SimInbox
 from tests.support.entries import make_applier
@@ -62,6 +63,8 @@ class Inspector:
                 self._walk(part, name)
         elif dataclasses.is_dataclass(value) and value.__dataclass_params__.frozen:
             self._walk(tuple(getattr(value, field.name) for field in dataclasses.fields(value)), name)
+        elif isinstance(value, Value):
+            self._walk(value.fields(), name)
         elif isinstance(value, View):
             if not value.reader.is_pinned:
                 self._faults.add(f"{name}: a view that is not pinned")

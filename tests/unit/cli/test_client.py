@@ -257,6 +257,8 @@ def test_a_start_loads_only_the_client() -> None:
         "actcd.core.sizes",
         "actcd.net",
         "actcd.net.dialing",
+        "actcd.net.dns_query",
+        "actcd.net.gunzip",
         "actcd.net.http_proxy",
         "actcd.net.lookups",
     }

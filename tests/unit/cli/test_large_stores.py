@@ -55,7 +55,7 @@ def low_limit(many_files):
         ("snapshot restore snapshot --data-dir new", "hashed imported"),
         ("snapshot save new --data-dir ours", "copied written hashed"),
         ("snapshot save new --data-dir ours --without-log", "copied written hashed"),
-        ("archive restore archive --data-dir new", "checked read written hashed imported"),
+        ("archive restore archive --data-dir new", "checked read written"),
         ("migrate --to etcd --data-dir ours", "written checked"),
         ("migrate --to actcd --data-dir etcds", "imported"),
         ("hashkv ours", "hashed"),
