@@ -34,7 +34,7 @@ def some_message(random):
     values = {name: random.choice(BOUNDS) for name in numbers} | {"reject": random.random() < 0.5, "context": b"c"}
     fields = [raft_pb2.Message(**{name: value}).SerializeToString() for name, value in values.items()]
     fields += [field(b"\x3a", b"".join(random.choices(some_entry(random), k=4))) for _ in range(3)]
-    fields += [b"\x68\x05", field(b"\x72", b"\x08\x04"), b"\xa0\x06\x01"]
+    fields += [b"\x60\x01", b"\x68\x05", field(b"\x72", b"\x08\x04"), b"\xa0\x06\x01"]
     fields = random.choices(fields, k=len(fields))
     fields.append(raft_pb2.Message(type=int(random.choice(list(MessageType)))).SerializeToString())
     if random.random() < 0.5:
