@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Self
 
 from actcd.client.aio.caller import Caller
+from actcd.client.aio.conflicts import WaitingLists
 from actcd.client.aio.lease import AsyncLease
 from actcd.client.aio.membership import Membership
 from actcd.client.aio.renewer import REVOKE_TIMEOUT_S, Renewer
@@ -48,6 +49,7 @@ class Connections(NamedTuple):
     renewer: Renewer
     membership: Membership
     workers: Workers
+    updates: WaitingLists
     namespace: KeyNamespace | None
     deadline_s: float = math.inf
     """The end of the operation that the calls belong to."""
@@ -72,7 +74,8 @@ class Connections(NamedTuple):
         calls.on_connect = watches.on_connect = on_connect
         renewer = Renewer(calls, workers)
         calls.on_other_cluster = renewer.check_all
-        return cls(calls, watches, WatchStreams(watches, workers), renewer, membership, workers, namespace)
+        streams = WatchStreams(watches, workers)
+        return cls(calls, watches, streams, renewer, membership, workers, WaitingLists(), namespace)
 
     def within(self, timeout_s: Duration | None) -> Self:
         """Return the same connections for an operation that ends after *timeout_s*; None: it has no limit."""

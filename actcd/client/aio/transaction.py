@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from actcd.client.aio.conflicts import Attempts
 from actcd.client.arguments import id_of
 from actcd.client.drivers.aio import Lock
 from actcd.client.errors import Compacted, Conflict
@@ -25,8 +26,9 @@ ATTEMPTS_MAX: Final = 1000
 class AsyncTransaction:
     """One attempt.  All reads show one revision, and the writes before them; other clients see all writes or none."""
 
-    def __init__(self, connections: Connections) -> None:
+    def __init__(self, connections: Connections, attempts: Attempts) -> None:
         self._connections = connections
+        self._attempts = attempts
         self._revision = 0
         self._first_read = Lock()
         """Concurrent reads wait for the first one, which determines the revision."""
@@ -39,18 +41,29 @@ class AsyncTransaction:
         if name not in self._written:
             async with self._first_read:
                 if not self._revision:
-                    await self._fetch(name)
+                    await self._fetch_first(name)
             if name not in self._read:
-                await self._fetch(name)
+                self._read[name], _ = await self._fetch(name)
         if name in self._written:  # also by another task meanwhile
             put = self._written[name]
             return None if put is None else Item(decode(name), put.value, 0, 0, 0, put.lease)
         return self._read[name]
 
-    async def _fetch(self, name: bytes) -> None:
+    async def _fetch_first(self, name: bytes) -> None:
+        revision = 0
+
+        async def read() -> Item | None:
+            nonlocal revision
+            item, revision = await self._fetch(name)
+            return item
+
+        self._read[name] = await self._attempts.read_first(read)
+        self._revision = revision
+
+    async def _fetch(self, name: bytes) -> tuple[Item | None, int]:
+        """Return the item, and the store's revision."""
         answer = await self._connections.call(RANGE, rpc.RangeRequest(key=name, revision=self._revision), name)
-        self._revision = self._revision or answer.header.revision
-        self._read[name] = item_of(answer.kvs[0]) if answer.kvs else None
+        return item_of(answer.kvs[0]) if answer.kvs else None, answer.header.revision
 
     def put(self, key: Text, value: Value, *, lease: SupportsIndex | None = 0) -> None:
         """Put *value*, once the function has returned."""
@@ -79,8 +92,9 @@ class AsyncTransaction:
 
 async def run[T](connections: Connections, function: Callable[[AsyncTransaction], Awaitable[T]]) -> T:
     """Run *function* until its transaction succeeds; return its result."""
+    attempts = Attempts(connections.calls, connections.updates)
     for _ in range(ATTEMPTS_MAX):
-        attempt = AsyncTransaction(connections)
+        attempt = AsyncTransaction(connections, attempts)
         try:
             result = await function(attempt)
         except Compacted:
@@ -92,4 +106,5 @@ async def run[T](connections: Connections, function: Callable[[AsyncTransaction]
         request = attempt.request()
         if request is None or (await connections.txn(request, repeatable=False)).succeeded:
             return result
+        await attempts.after_conflict()
     raise Conflict(f"others have changed what the transaction has read, {ATTEMPTS_MAX} times")
