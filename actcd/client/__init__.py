@@ -61,6 +61,7 @@ if TYPE_CHECKING:
     from actcd.client.blocking.transaction import Transaction
     from actcd.client.blocking.watch import Watch
     from actcd.client.conditions import Condition, Key
+    from actcd.client.jobs import Job
     from actcd.client.operations import Delete, Get, Put, Txn, TxnResult
     from actcd.client.recipes import Contenders
     from actcd.client.settings import CallInfo
@@ -102,6 +103,7 @@ __all__ = [
     "HistoryLost",
     "InvalidRequest",
     "Item",
+    "Job",
     "Key",
     "Lease",
     "LeaseInfo",
@@ -163,6 +165,7 @@ _LATER: Final = {
     "DoubleBarrier": "blocking.barrier",
     "Election": "blocking.election",
     "Get": "operations",
+    "Job": "jobs",
     "Key": "conditions",
     "Lease": "blocking.lease",
     "Lock": "blocking.lock",

@@ -15,6 +15,7 @@ from actcd.client.drivers.blocking import Lock, Startable, current, now
 from actcd.client.drivers.blocks import entering, watched_exit
 from actcd.client.durations import seconds_of
 from actcd.client.errors import Closed, Compacted, LeaseLost, LeaseNotFound, LeaseOverdue
+from actcd.client.forks import notice_fork
 from actcd.client.items import name_of
 from actcd.client.lease_clock import LeaseClock, Renewal
 from actcd.client.log import AwaitReminder, logger
@@ -50,6 +51,7 @@ class Lease(Startable):
     ) -> None:
         self.ttl = seconds_of(ttl)
         """In seconds; the server may have granted more."""
+        self._requested_ttl_s = self.ttl
         self.id = 0
         self.clock = LeaseClock(0.0, 0.0)
         self._connections = connections
@@ -147,6 +149,24 @@ class Lease(Startable):
         if self._renewal is not None and self._process_id == os.getpid():
             self._process_id = 0
             self._connections.renewer.remove(self._renewal)
+
+    def _borrow(self) -> None:
+        """Start as one of the client's spare leases, or else as a new one."""
+        notice_fork()
+        renewer = self._connections.renewer
+        if (renewal := renewer.spares.take(self._requested_ttl_s, now())) is None:
+            self.start()
+            return
+        self.id, self.ttl, self.clock = renewal.id, renewal.ttl_s, renewal.clock
+        self._process_id = os.getpid()
+        self._renewal, renewal.on_lost = renewal, self._on_lost
+
+    def _give_back(self) -> None:
+        """Make the lease a spare one.  It must have no keys, and no request in flight that could attach one."""
+        renewal, self._renewal, self._process_id = self._renewal, None, 0
+        if renewal is not None:
+            renewal.on_lost = None
+            self._connections.renewer.spares.add(renewal, self._requested_ttl_s, now())
 
     def _drop(self) -> None:
         """Have the lease revoked in the background, unless it has ended.  Finalizers can call this."""

@@ -189,6 +189,22 @@ async def queues(client, run):
         await run(queue.put("c"))
 
 
+async def jobs(client, run):
+    """A cancelled block has deleted its value, or given it back.  Closing the consumer ends its spare lease."""
+
+    async def work():
+        async with consumer.queue("jobs").take(ttl=TTL_S) as job:
+            done.append(job.value)
+
+    done, queue = [], client.queue("jobs")
+    await queue.put("a")
+    async with AsyncClient(client.endpoints, namespace=client._connections.namespace.prefix) as consumer:
+        await run(work())
+        while await client.count(prefix="jobs/"):
+            done.append(await queue.get(timeout=0))
+    assert b"a" in done
+
+
 async def snapshots(client, run):
     await run(client.admin.snapshot("backup.db"))
     assert not await asyncio.to_thread(Path("backup.db.part").exists)
@@ -224,6 +240,7 @@ async def closing(client, run):
 
 
 QUICK = (reads, writes, leases, expiring_keys, ranges, watches, caches, streams, locks, elections, barriers, queues)
+QUICK += (jobs,)
 PROGRAMS = (*QUICK, closing, snapshots, administration)
 
 

@@ -37,7 +37,7 @@ def test_the_code_of_the_guide_and_of_the_reference_runs(member: Server, tmp_pat
     printed = output_of(examples, tmp_path, member.endpoint)
     assert printed.startswith("blue\n/stock/tea 2\n")
     assert "/config/color blue\n" in printed
-    assert "\nall clean\nb'to ann'\n" in printed
+    assert "\nall clean\nto ann 1\n" in printed
     assert "\n/config/color red\n" in printed
     assert (tmp_path / "backup.db").exists()
 

@@ -1,11 +1,14 @@
 """Queues that are longer than one read keep their order, and the server goes through only a part of them."""
 
+from contextlib import ExitStack
+
 import pytest
 
 from actcd import Client
 from actcd.client import Put
 from actcd.client.blocking.connections import Connections
 from actcd.client.methods import RANGE
+from tests.e2e.python_client.waiting import TTL_S
 
 pytestmark = pytest.mark.e2e
 
@@ -18,8 +21,8 @@ def counts(monkeypatch):
     """Shorten the reads, and record the number of keys in the range of each."""
     found, call = [], Connections.call
 
-    def counting(self, method, *arguments):
-        answer = call(self, method, *arguments)
+    def counting(self, method, *arguments, **options):
+        answer = call(self, method, *arguments, **options)
         if method is RANGE:
             found.append(answer.count)
         return answer
@@ -89,6 +92,22 @@ def test_only_one_get_of_several_goes_through_the_whole_queue(member, counts, ki
         queue = getattr(client, kind)("q")
         assert len({queue.get() for _ in range(HEAD_KEYS + 1)}) == HEAD_KEYS + 1
     assert counts == [20, 3, 2, 1, 0, 16]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_only_one_take_of_several_goes_through_the_whole_queue(member, counts, kind):
+    """Held values do not crowd the others out of a read."""
+    with Client(member.endpoint, namespace=f"take/{kind}/") as client, ExitStack() as blocks:
+        for number in range(100):
+            client.put(KINDS[kind].format(number), number)
+        queue = getattr(client, kind)("q")
+        for _ in range(8):
+            blocks.enter_context(queue.take(ttl=TTL_S))
+        counts.clear()
+        for _ in range(4 * HEAD_KEYS):
+            with queue.take(ttl=TTL_S):
+                pass
+    assert sum(count > 50 for count in counts) <= 4
 
 
 def test_only_the_first_put_of_a_priority_goes_through_its_values(member, counts):

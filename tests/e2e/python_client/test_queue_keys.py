@@ -1,11 +1,13 @@
 """Queues take only their own keys, and name the permissions that they need."""
 
+from contextlib import suppress
+
 import pytest
 
 from actcd import Client
 from actcd.client import PermissionDenied, Put
 from tests.e2e.harness import Server, actcd, running
-from tests.e2e.python_client.waiting import WAIT_S
+from tests.e2e.python_client.waiting import TTL_S, WAIT_S
 
 pytestmark = pytest.mark.e2e
 
@@ -46,3 +48,11 @@ def test_a_priority_queue_works_with_the_permissions_that_its_error_names(make_c
         root.admin.grant_permission("shop", "readwrite", prefix="__/shop/jobs/")
         queue.put("a")
         assert queue.get() == b"a"
+
+        queue.put("b")
+        root.admin.revoke_permission("shop", prefix="__/shop/jobs/")
+        for _ in range(4):
+            with suppress(ZeroDivisionError), queue.take(ttl=TTL_S):
+                raise ZeroDivisionError
+        with queue.take(ttl=TTL_S) as job:
+            assert (job.text, job.attempt) == ("b", 5), "a consumer needs only the queue's prefix"

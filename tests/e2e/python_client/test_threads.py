@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 
-from actcd.client import Client, Closed, LeaseLost, Put
+from actcd.client import Client, Closed, LeaseLost, OutcomeUnknown, Put
 from tests.e2e.differential import seeds
 from tests.e2e.python_client.waiting import TTL_S, WAIT_S
 
@@ -101,7 +101,7 @@ class Service:
         self.client, self.other = client, other
         self.steps = threading.Semaphore(0)
         self.closing, self.closed = threading.Event(), threading.Event()
-        self.taken = []
+        self.taken, self.worked = [], []
         self._numbers = count()
 
     def works(self):
@@ -115,6 +115,8 @@ class Service:
             partial(self._meet, client.double_barrier("meeting", THREADS, ttl=TTL_S)),
             partial(self._take, client.queue("queue")),
             partial(self._take, client.priority_queue("priorities")),
+            partial(self._work, client.queue("queue")),
+            partial(self._work, client.priority_queue("priorities")),
             self._register,
         ] * THREADS
         steps += [self._wait_at_barrier, partial(self._compete, locked)]
@@ -160,6 +162,11 @@ class Service:
     def _take(self, queue):
         self.taken.append(int(queue.get()))
 
+    def _work(self, queue):
+        """If close() overlaps the end of the block, the value may or may not be deleted."""
+        with suppress(OutcomeUnknown), queue.take(ttl=TTL_S) as job:
+            self.worked.append(int(job.value))
+
     def _register(self):
         with self.client.register(f"services/{next(self._numbers)}", ttl=TTL_S):
             self.closing.wait(0.02)
@@ -194,7 +201,7 @@ def test_closes_at_random_moments_keep_one_holder_and_each_event_and_leave_no_ke
     left = list(other.range(prefix=""))
     assert [item.key for item in left if item.lease] == []
     queued = [int(item.value) for item in left if item.key.startswith(("queue/", "priorities/"))]
-    assert sorted(service.taken + queued) == list(range(60))
+    assert sorted([*service.taken, *queued, *set(service.worked).difference(service.taken, queued)]) == list(range(60))
     assert sorted(seen) == groups[: watch.revision + 1 - start_revision]
 
 

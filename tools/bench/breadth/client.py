@@ -10,7 +10,7 @@ from typing import Any, Final
 import grpc
 
 from actcd import AsyncClient, Client
-from actcd.client import Get, Put
+from actcd.client import Get, Put, Queue
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import CHANNEL_OPTIONS, aio_channel, stubs
 from tools.bench.breadth.data import PREFIX, puts, whole
@@ -190,6 +190,11 @@ async def _gather(lab: Lab, member: Endpoint) -> None:
             await asyncio.gather(*(read(GET) for _ in range(lab.n // 12)))
 
 
+def _take(queue: Queue) -> None:
+    with queue.take():
+        pass
+
+
 def queues(lab: Lab) -> Iterator[Figure]:
     """The server's time, while actcd's client uses queues with a backlog of n at either program."""
     member = lab.member()
@@ -201,6 +206,8 @@ def queues(lab: Lab) -> Iterator[Figure]:
         loads: Mapping[str, Work] = {
             "gets": plain.get,
             "gets with priorities": ranked.get,
+            "takes": lambda: _take(plain),
+            "takes with priorities": lambda: _take(ranked),
             "puts with priorities": lambda: ranked.put("v"),
         }
         for name, work in loads.items():

@@ -1,0 +1,149 @@
+"""The block of ``queue.take()``: it holds one value, and deletes it or gives it back at its end."""
+
+# ruff: noqa: SLF001 - these parts of queues and leases are not for programs
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from os import getpid
+from typing import TYPE_CHECKING, Final, cast
+
+from actcd.client.aio.retries import Retries
+from actcd.client.drivers.aio import now
+from actcd.client.drivers.blocks import entering, watched_exit
+from actcd.client.errors import EtcdError, LeaseLost, LeaseNotFound, OutcomeUnknown, RequestTooLarge
+from actcd.client.items import name_of
+from actcd.client.jobs import Job, Taken, marked_at, marking
+from actcd.proto import rpc_pb2 as rpc
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from types import TracebackType
+
+    from actcd.client.aio.connections import Connections
+    from actcd.client.aio.queue import AsyncQueue
+    from actcd.client.durations import Duration
+    from actcd.proto.kv_pb2 import KeyValue
+
+FINISH_S_MAX: Final = 30.0
+"""Longest time for removing a value, and for putting it back.  The end of the program may have to wait for both."""
+
+
+class AsyncTaking[J: Job | None]:
+    """One ``async with`` block of take().
+
+    It has a lease to itself, which the next block reuses only if no marker can be attached to it.  In every other case
+    the lease is revoked, which gives the value back, and stops a delayed request from taking one.
+    """
+
+    def __init__(
+        self, queue: AsyncQueue, timeout: Duration | None, ttl: Duration, on_lost: Callable[[], object] | None
+    ) -> None:
+        self._queue = queue
+        self._connections = queue._connections
+        self._timeout = timeout
+        self._ttl = ttl
+        self._on_lost = on_lost
+        self._lease = self._connections.lease(ttl)
+        self._taken: Taken | None = None
+        self._process_id = 0
+
+    async def __aenter__(self) -> J:
+        if self._process_id:
+            raise RuntimeError("the result of take() is for one block: call take() again")
+        self._process_id = getpid()
+        entering(self).if_skipped(lambda: self._lease._drop())  # noqa: PLW0108 - each attempt has another lease
+        connections = self._connections.within(self._timeout)
+        try:
+            with connections.while_open():
+                taken = await self._queue._first(connections, partial(self._take, connections))
+                job = None if taken is None else Job(taken, self._lease)
+                if job is not None:
+                    job.check()
+        except BaseException:
+            await self._revoke()
+            raise
+        self._taken = taken
+        return cast("J", job)
+
+    @watched_exit
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if self._taken is not None and self._process_id == getpid():
+            end = partial(self._end, self._taken, is_done=kind is None)
+            await self._connections.calls.shield.start(end, must_finish=True).result()
+
+    async def _take(self, connections: Connections, first: KeyValue) -> Taken | None:
+        """Take the value at the key of *first*; None if another consumer was quicker."""
+        kvs = (await connections.read(rpc.RangeRequest(key=first.key))).kvs
+        if not kvs or kvs[0].mod_revision != first.mod_revision:
+            return None
+        while True:
+            lease = self._lease = connections.lease(self._ttl, self._on_lost)
+            lease._end_when_dropped()
+            await lease._borrow()
+            try:
+                revision = await _mark(connections, kvs[0], lease.id)
+                break
+            except LeaseNotFound:  # it was revoked while it was spare, or a restore has ended it
+                await lease.close()
+        if not revision:
+            lease._give_back()
+            return None
+        return Taken(kvs[0], revision, self._queue._attempt_at(kvs[0]))
+
+    async def _end(self, taken: Taken, *, is_done: bool) -> None:
+        try:
+            if is_done:
+                Job(taken, self._lease).check()  # a holder that has seen the loss may have skipped its work
+                await self._acknowledge(taken)
+                self._lease._give_back()
+            elif (request := self._queue._after_failure(taken)) is not None:
+                with suppress(EtcdError):  # then it keeps its place
+                    await self._connections.within(0).txn(request, repeatable=True)
+        finally:
+            await self._revoke()
+
+    async def _revoke(self) -> None:
+        with suppress(EtcdError):  # then it expires.  The error must not replace that of the block
+            await self._lease.close()
+
+    async def _acknowledge(self, taken: Taken) -> None:
+        """Delete the value.  The request is repeated in an outage, for as long as the lease lasts."""
+        lease, name = self._lease, name_of(taken.kv.key)
+        connections = self._connections.within(FINISH_S_MAX)
+        unknown: list[OutcomeUnknown] = []
+
+        async def send() -> rpc.TxnResponse:
+            try:
+                within_lease = connections.within(min(lease.remaining, connections.left_s))
+                return await within_lease.txn(taken.acknowledgement(), repeatable=False)
+            except OutcomeUnknown as error:
+                unknown.append(error)
+                raise
+
+        try:
+            answer = await Retries(connections.calls, f"the deletion of {name}").persist(
+                send, lambda: min(connections.deadline_s, now() + lease.remaining)
+            )
+        except EtcdError:
+            if unknown:
+                raise unknown[0] from None
+            raise
+        if answer.succeeded:
+            return
+        if not unknown or taken.is_left(answer):
+            raise LeaseLost(f"{name} was no longer held at the end of its block, so another consumer may get it")
+        if lease.lost:  # then another block may have deleted the value, and not the unanswered request
+            raise unknown[0]
+
+
+async def _mark(connections: Connections, kv: KeyValue, lease_id: int) -> int:
+    """Return the revision at which the value was taken, or 0."""
+    try:
+        answer = await connections.txn(marking(kv, lease_id, kv.value), repeatable=True)
+    except RequestTooLarge:  # the value has nearly the largest size, and must not block the queue
+        answer = await connections.txn(marking(kv, lease_id, b""), repeatable=True)
+    return marked_at(answer, lease_id)

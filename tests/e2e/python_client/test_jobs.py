@@ -1,0 +1,328 @@
+"""queue.take() deletes a value only after its block has ended normally, and gives it to one holder at a time."""
+
+import os
+import signal
+import subprocess
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, suppress
+
+import pytest
+
+from actcd import Client
+from actcd.client import Closed, LeaseLost, OutcomeUnknown, Put, RequestTooLarge, Unavailable
+from actcd.client.blocking.connections import Connections
+from actcd.client.jobs import ATTEMPTS_IN_PLACE_MAX
+from tests.e2e.harness import wait_for
+from tests.e2e.python_client.balancers import Relay
+from tests.e2e.python_client.waiting import TTL_S, WAIT_S, watcher_count
+
+pytestmark = pytest.mark.e2e
+
+KINDS = ("queue", "priority_queue")
+
+
+@pytest.fixture(params=KINDS)
+def make_queue(request):
+    return lambda client: getattr(client, request.param)("q")
+
+
+@pytest.fixture
+def queue(client, make_queue):
+    return make_queue(client)
+
+
+@pytest.fixture
+def other(member):
+    """A blocking client of an empty store."""
+    with Client(member.endpoint, timeout=WAIT_S) as made:
+        made.delete("\0", end="\0")
+        yield made
+
+
+def fail(queue):
+    with suppress(ZeroDivisionError), queue.take(timeout=0, ttl=TTL_S) as job:
+        raise ZeroDivisionError
+    return job.text, job.attempt
+
+
+def finish(queue, timeout=0):
+    with queue.take(timeout=timeout, ttl=TTL_S) as job:
+        return job and (job.text, job.attempt)
+
+
+def lease_of(client, job):
+    return client.get(f"{job.key}.held").lease
+
+
+def test_a_value_is_deleted_at_the_end_of_its_block(client, queue):
+    assert finish(queue) is None
+    queue.put('{"to": "ann"}')
+    with queue.take(ttl=TTL_S) as job:
+        assert (job.value, job.json(), job.attempt, job.lost) == (b'{"to": "ann"}', {"to": "ann"}, 1, False)
+        assert client.txn(when=[job.held])
+        assert [item.value for item in client.range(prefix="q")] == [job.value] * 2, "Go's consumers take any key"
+    assert job.lost
+    assert not client.txn(when=[job.held])
+    assert client.count(prefix="q") == 0
+
+
+def test_after_an_exception_the_value_is_taken_again(client, queue):
+    for value in "ab":
+        queue.put(value)
+    first = fail(queue)
+    assert {first, finish(queue), finish(queue)} == {("a", 1), ("a", 2), ("b", 1)}
+    queue.put("c")
+    assert [fail(queue) for _ in range(6)] == [("c", attempt) for attempt in range(1, 7)]
+    assert queue.get(timeout=0) == b"c"
+    assert client.count(prefix="q") == 0
+
+
+def test_a_failed_value_comes_after_those_that_were_waiting(other):
+    queue = other.queue("q")
+    for value in "ab":
+        queue.put(value)
+    fail(queue)
+    queue.put("c")
+    assert [finish(queue) for _ in range(3)] == [("b", 1), ("a", 2), ("c", 1)]
+
+
+def test_values_that_keep_failing_give_way_to_all_priorities_and_to_each_other(other):
+    queue = other.priority_queue("q")
+    for value, priority in (("a", 0), ("b", 0), ("c", 65535)):
+        queue.put(value, priority)
+    in_place = range(1, ATTEMPTS_IN_PLACE_MAX + 1)
+    assert [fail(queue) for _ in range(6)] == [(value, attempt) for value in "ab" for attempt in in_place]
+    assert finish(queue) == ("c", 1)
+    assert [fail(queue) for _ in range(3)] == [("a", 4), ("b", 4), ("a", 5)]
+    assert [finish(queue) for _ in range(3)] == [("b", 5), ("a", 6), None]
+
+
+@pytest.mark.parametrize("head_keys", [3, 4])
+def test_more_held_values_than_one_read_has_are_skipped(other, make_queue, monkeypatch, head_keys):
+    monkeypatch.setattr("actcd.client.blocking.queue.HEAD_KEYS", head_keys)
+    queue = make_queue(other)
+    for value in range(8):
+        queue.put(value)
+    with ExitStack() as blocks:
+        assert [int(blocks.enter_context(queue.take(ttl=TTL_S)).value) for _ in range(8)] == [*range(8)]
+        assert make_queue(other).get(timeout=0) is queue.get(timeout=0) is finish(queue) is None
+        for value in "ab":
+            queue.put(value)
+        assert (make_queue(other).get(timeout=0), finish(make_queue(other))) == (b"a", ("b", 1))
+    assert other.count(prefix="q") == 0
+
+
+def test_competing_consumers_get_each_value_once(client, queue):
+    for value in range(24):
+        queue.put(value)
+    with ThreadPoolExecutor(4) as pool:
+        taken = [pool.submit(lambda: [*iter(lambda: finish(queue), None)]) for _ in range(3)]
+        got = pool.submit(lambda: [(value.decode(), 1) for value in iter(lambda: queue.get(timeout=0), None)])
+    assert sorted(each for done in (*taken, got) for each in done.result()) == sorted((str(n), 1) for n in range(24))
+    assert client.count(prefix="q") == 0
+
+
+@pytest.mark.parametrize("consume", [lambda queue: finish(queue, WAIT_S)[0], lambda queue: queue.get(WAIT_S).decode()])
+def test_a_waiting_consumer_gets_the_value_of_a_revoked_holder(client, other, make_queue, consume):
+    make_queue(client).put("a")
+    with ThreadPoolExecutor(1) as pool, pytest.raises(LeaseLost), make_queue(client).take(ttl=TTL_S) as job:  # noqa: PT012
+        waiting = pool.submit(consume, make_queue(other))
+        wait_for(lambda: watcher_count(other), WAIT_S, "the consumer waits")
+        other.revoke_lease(lease_of(other, job))
+        assert waiting.result() == "a"
+        assert not client.txn(when=[job.held])
+    assert client.count(prefix="q") == 0
+
+
+def test_a_former_holder_does_not_delete_the_value_of_the_next_one(other, make_queue):
+    queue = make_queue(other)
+    queue.put("a")
+    with ExitStack() as later:
+        with pytest.raises(LeaseLost, match="no longer held"), queue.take(ttl=TTL_S) as first:  # noqa: PT012
+            other.delete(f"{first.key}.held")
+            second = later.enter_context(queue.take(ttl=TTL_S))
+        assert (second.attempt, second.revision > first.revision) == (2, True)
+        assert other.txn(when=[second.held])
+
+
+@pytest.mark.parametrize(("suffix", "left"), [("", None), (".held", ("a", 2))])
+def test_the_holder_gets_an_error_if_a_consumer_in_go_takes_one_of_its_keys(other, make_queue, suffix, left):
+    queue = make_queue(other)
+    queue.put("a")
+    with pytest.raises(LeaseLost), queue.take(ttl=TTL_S) as job:
+        other.delete(job.key + suffix)
+    assert finish(queue) == left
+    assert other.count(prefix="q") == 0
+
+
+def test_a_holder_that_has_seen_its_loss_deletes_nothing(other):
+    """The store has not noticed the loss yet.  The holder may have skipped its work."""
+    queue = other.queue("q")
+    queue.put("a")
+    with pytest.raises(LeaseLost), queue.take(ttl=TTL_S) as job:  # noqa: PT012
+        job._lease.clock.ends_s = 0
+        with pytest.raises(LeaseLost):
+            job.check()
+    assert finish(queue) == ("a", 2)
+
+
+@pytest.mark.usefixtures("often")
+def test_on_lost_is_called_for_the_present_block_only(client):
+    queue, calls, is_lost = client.queue("q"), [], threading.Event()
+    for value in "ab":
+        queue.put(value)
+    with queue.take(ttl=60, on_lost=lambda: calls.append("earlier")):
+        pass
+    with pytest.raises(LeaseLost), queue.take(ttl=60, on_lost=is_lost.set) as job:  # noqa: PT012
+        client.revoke_lease(lease_of(client, job))
+        assert is_lost.wait(WAIT_S)
+        assert job.lost
+    assert calls == []
+
+
+def test_close_gives_values_back_and_ends_waits(client, other):
+    client.queue("q").put("a")
+    with ThreadPoolExecutor(1) as pool, pytest.raises(LeaseLost), client.queue("q").take(ttl=TTL_S):  # noqa: PT012
+        waiting = pool.submit(finish, client.queue("q"), None)
+        wait_for(lambda: watcher_count(getattr(client, "_wrapped", client)), WAIT_S, "the consumer waits")
+        client.close()
+    assert isinstance(waiting.exception(), Closed)
+    assert finish(other.queue("q")) == ("a", 2)
+
+
+def test_the_value_of_a_killed_consumer_is_taken_again(member, other):
+    program = f"""
+import os, actcd
+with actcd.Client({member.endpoint!r}, timeout=60).queue("q").take(ttl=2):
+    os.kill(os.getpid(), 9)
+"""
+    other.queue("q").put("a")
+    assert subprocess.run([sys.executable, "-c", program], check=False).returncode == -signal.SIGKILL
+    assert finish(other.queue("q"), WAIT_S) == ("a", 2)
+
+
+def test_a_forked_child_neither_ends_its_parents_block_nor_uses_its_spare_lease(member, other):
+    program = f"""
+import os, actcd
+client = actcd.Client({member.endpoint!r}, timeout=60)
+queue = client.queue("q")
+with queue.take(ttl=600) as job:
+    with queue.take(ttl=600) as earlier:
+        spare = client.get(earlier.key + ".held").lease
+    if child := os.fork():
+        assert os.waitpid(child, 0)[1] == 0
+        assert client.txn(when=[job.held])
+    else:
+        assert job.lost
+        with queue.take(ttl=600) as own:
+            assert (own.text, client.get(own.key + ".held").lease != spare) == ("c", True)
+client.close()
+"""
+    for value in "abc":
+        other.queue("q").put(value)
+    subprocess.run([sys.executable, "-c", program], check=True, env=os.environ | {"PYTHONWARNINGS": "ignore"})
+    assert other.count(prefix="q") == 0
+
+
+def test_a_block_whose_end_is_interrupted_gives_its_value_back(other):
+    def interrupt(frame, event, _):
+        if event == "call" and frame.f_code.co_name == "leave":
+            raise KeyboardInterrupt
+
+    other.queue("q").put("a")
+    with pytest.raises(KeyboardInterrupt) as kept, other.queue("q").take(ttl=TTL_S):
+        sys.setprofile(interrupt)
+    assert kept.tb  # it refers to the block
+    assert finish(other.queue("q"), WAIT_S) == ("a", 2)
+
+
+def test_jobs_share_a_lease_that_ends_when_it_is_unused(other, monkeypatch):
+    def lease_of_a_job(ttl):
+        other.queue("q").put("a")
+        with other.queue("q").take(ttl=ttl) as job:
+            assert job.text == "a"
+            return lease_of(other, job)
+
+    monkeypatch.setattr("actcd.client.spare_leases.SPARE_S_MAX", TTL_S)
+    first = lease_of_a_job(TTL_S)
+    assert lease_of_a_job(TTL_S + 1) != first == lease_of_a_job(TTL_S)
+    other.revoke_lease(first)
+    second = lease_of_a_job(TTL_S)
+    assert second != first
+    monkeypatch.setattr("actcd.client.spare_leases.SPARE_S_MAX", 0)
+    wait_for(lambda: second not in other.leases(), WAIT_S, "the lease is revoked")
+
+
+@pytest.mark.parametrize("is_at_end", [False, True])
+def test_a_lost_answer_neither_fails_nor_repeats_a_job(member, make_client, other, is_at_end):
+    other.queue("q").put("the value")
+    with closing(Relay(member)) as relay:
+        client = make_client(relay.endpoint, timeout=WAIT_S)
+        relay.cuts_answer_to = None if is_at_end else b".held"
+        with client.queue("q").take(ttl=TTL_S) as job:
+            assert (relay.cuts_answer_to, job.attempt) == (None, 1)
+            relay.cuts_answer_to = b".held" if is_at_end else None
+        assert relay.cuts_answer_to is None
+        client.close()
+    assert other.count(prefix="q") == 0
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "error"),
+    [
+        (lambda _, __: None, None),
+        (lambda other, job: other.delete(job.key), LeaseLost),
+        (lambda other, job: other.delete(f"{job.key}.held"), LeaseLost),
+        (lambda _, job: job._lease.clock.end(0), OutcomeUnknown),
+    ],
+)
+def test_an_acknowledgement_that_never_arrived_is_repeated(other, monkeypatch, meanwhile, error):
+    def unanswered(*_, **__):
+        monkeypatch.undo()
+        meanwhile(other, job)
+        raise OutcomeUnknown
+
+    other.queue("q").put("a")
+    with pytest.raises(error) if error else ExitStack(), other.queue("q").take(ttl=TTL_S) as job:
+        monkeypatch.setattr(Connections, "txn", unanswered)
+    assert error or other.count(prefix="q") == 0
+
+
+def test_a_take_that_fails_after_its_effect_gives_the_value_back(other, monkeypatch):
+    def unanswered(*arguments, **options):
+        monkeypatch.undo()
+        Connections.txn(*arguments, **options)
+        raise Unavailable
+
+    other.queue("q").put("a")
+    monkeypatch.setattr(Connections, "txn", unanswered)
+    with pytest.raises(Unavailable) as kept:
+        finish(other.queue("q"))
+    assert kept.tb  # it refers to the block
+    assert finish(other.queue("q")) == ("a", 2)
+
+
+def test_the_largest_value_can_be_taken(other):
+    queue, size_bytes = other.queue("q"), 3 << 19
+    while True:
+        with suppress(RequestTooLarge):
+            queue.put(bytes(size_bytes := size_bytes - 32))
+            break
+    with queue.take(ttl=TTL_S) as job:
+        assert len(job.value) == size_bytes
+
+
+def test_the_work_of_other_consumers_does_not_wake_a_waiting_one(other):
+    queue = other.queue("q")
+    queue.put("a")
+    revision = other.revision()
+    finish(queue)
+    other.txn(then=[Put("q/1x", "not a value")])
+    assert not queue._wait(other._connections.within(0.3), revision)
+
+
+def test_the_result_of_take_is_for_one_block(other):
+    with (taking := other.queue("q").take(timeout=0)), pytest.raises(RuntimeError, match="one block"), taking:
+        pass
