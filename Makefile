@@ -209,6 +209,9 @@ nemesis: compiled ## clusters of processes under kills, pauses, partitions and f
 nemesis-locks: compiled ## three `actcd lock` commands compete under the same faults, for MINUTES
 	$(BIN)/python -m tests.nemesis.locks --minutes $(or $(MINUTES),5) --seed $(or $(SEED),$(FROM)) $(if $(NAMES),--names)
 
+nemesis-queues: compiled ## consumers of queues are killed and paused under the same faults, for MINUTES
+	$(BIN)/python -m tests.nemesis.queues --minutes $(or $(MINUTES),5) --seed $(or $(SEED),$(FROM))
+
 # MEMBERS_PYTHON is the interpreter of another installation of actcd, which then runs the members.
 age: compiled ## three members under the highest churn, for MINUTES: nothing may go on growing
 	$(BIN)/python -m tests.age --minutes $(or $(MINUTES),10) --seed $(or $(SEED),$(FROM)) $(if $(MEMBERS_PYTHON),--python $(MEMBERS_PYTHON))

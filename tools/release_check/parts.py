@@ -54,6 +54,7 @@ PARTS: Final = (
     Part("nemesis-gateway", "nemesis THROUGH=gateway", 1, ("MINUTES", 1)),
     Part("nemesis-extensions", "nemesis-extensions", 1, ("MINUTES", 1)),
     Part("nemesis-locks", "nemesis-locks", 1, ("MINUTES", 2)),
+    Part("nemesis-queues", "nemesis-queues", 1, ("MINUTES", 2)),
     Part("agreement", "agreement", 1, ("ROUNDS", 30), ETCD),
     Part("fuzz-chains", "fuzz-chains", 1, ("SEEDS", 3000)),
     Part("fuzz-decoders", "fuzz-decoders", 1, ("FUZZ_S", 60)),
