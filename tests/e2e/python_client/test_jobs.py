@@ -245,13 +245,13 @@ def test_jobs_share_a_lease_that_ends_when_it_is_unused(other, monkeypatch):
             assert job.text == "a"
             return lease_of(other, job)
 
-    monkeypatch.setattr("actcd.client.spare_leases.SPARE_S_MAX", TTL_S)
+    monkeypatch.setattr("actcd.client.blocking.spare_leases.SPARE_S_MAX", TTL_S)
     first = lease_of_a_job(TTL_S)
     assert lease_of_a_job(TTL_S + 1) != first == lease_of_a_job(TTL_S)
     other.revoke_lease(first)
     second = lease_of_a_job(TTL_S)
     assert second != first
-    monkeypatch.setattr("actcd.client.spare_leases.SPARE_S_MAX", 0)
+    monkeypatch.setattr("actcd.client.blocking.spare_leases.SPARE_S_MAX", 0)
     wait_for(lambda: second not in other.leases(), WAIT_S, "the lease is revoked")
 
 
