@@ -22,13 +22,25 @@ if TYPE_CHECKING:
 
     from actcd.proto.kv_pb2 import KeyValue
 
-MARKER: Final = b".held"
-"""Follows the key of a value in that of its marker.  One read thus returns both, in the order of keys or of ages."""
+_HELD: Final = b".held/"
 PRIORITY_MAX: Final = 0xFFFF
 FAILED_PRIORITY_MAX: Final = 99_999
 """The priorities above PRIORITY_MAX are for values that keep failing, and count their earlier attempts."""
 ATTEMPTS_IN_PLACE_MAX: Final = 3
 """Attempts after which a failed value leaves its place in a priority queue, so that it does not block the others."""
+
+
+def marker_of(key: bytes) -> bytes:
+    """Return the marker of the value at *key*.  It comes right after it, so that one read returns both.
+
+    It ends with the same number, because producers of a priority queue count on from the last key of any form.
+    """
+    return key + _HELD + key.rpartition(b"/")[2]
+
+
+def is_marker(key: bytes) -> bool:
+    """Whether *key* has the form of a marker."""
+    return key == marker_of(key.rpartition(_HELD)[0])
 
 
 class Taken(NamedTuple):
@@ -41,14 +53,14 @@ class Taken(NamedTuple):
     @property
     def is_held(self) -> rpc.Compare:
         """The condition that its marker still exists."""
-        return created_at(self.kv.key + MARKER, self.revision)
+        return created_at(marker_of(self.kv.key), self.revision)
 
     def acknowledgement(self) -> rpc.TxnRequest:
         """Return the transaction that deletes the value and then its marker, or else reads both keys."""
         request = take_key(self.kv.key, self.revision)
         request.compare.append(self.is_held)
-        request.success.add(request_delete_range=rpc.DeleteRangeRequest(key=self.kv.key + MARKER))
-        for key in (self.kv.key, self.kv.key + MARKER):
+        request.success.add(request_delete_range=rpc.DeleteRangeRequest(key=marker_of(self.kv.key)))
+        for key in (self.kv.key, marker_of(self.kv.key)):
             request.failure.add(request_range=rpc.RangeRequest(key=key, keys_only=True))
         return request
 
@@ -70,7 +82,7 @@ class Taken(NamedTuple):
 
 def marking(kv: KeyValue, lease_id: int, copy: bytes) -> rpc.TxnRequest:
     """Return the transaction that takes a value if it is unchanged and has no marker, or else reads its marker."""
-    marker = kv.key + MARKER
+    marker = marker_of(kv.key)
     unchanged = rpc.Compare(key=kv.key, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL, mod_revision=kv.mod_revision)
     puts = [
         rpc.PutRequest(key=kv.key, ignore_value=True, ignore_lease=True),
@@ -92,9 +104,9 @@ def marked_at(answer: rpc.TxnResponse, lease_id: int) -> int:
 
 def free_values(answer: rpc.RangeResponse, is_value: Callable[[bytes], bool]) -> Iterator[KeyValue]:
     """Yield the values in *answer* that have no marker."""
-    markers = {kv.key for kv in answer.kvs if kv.key.endswith(MARKER)}
+    keys = {kv.key for kv in answer.kvs}
     for kv in answer.kvs[:-1] if answer.more else answer.kvs:  # the marker of the last one may have been cut off
-        if is_value(kv.key) and kv.key + MARKER not in markers:
+        if is_value(kv.key) and marker_of(kv.key) not in keys:
             yield kv
 
 

@@ -13,7 +13,7 @@ import pytest
 from actcd import Client
 from actcd.client import Closed, LeaseLost, OutcomeUnknown, Put, RequestTooLarge, Unavailable
 from actcd.client.blocking.connections import Connections
-from actcd.client.jobs import ATTEMPTS_IN_PLACE_MAX
+from actcd.client.jobs import ATTEMPTS_IN_PLACE_MAX, marker_of
 from tests.e2e.harness import wait_for
 from tests.e2e.python_client.balancers import Relay
 from tests.e2e.python_client.waiting import TTL_S, WAIT_S, watcher_count
@@ -52,8 +52,12 @@ def finish(queue, timeout=0):
         return job and (job.text, job.attempt)
 
 
+def marker(job):
+    return marker_of(job.key.encode())
+
+
 def lease_of(client, job):
-    return client.get(f"{job.key}.held").lease
+    return client.get(marker(job)).lease
 
 
 def test_a_value_is_deleted_at_the_end_of_its_block(client, queue):
@@ -141,20 +145,27 @@ def test_a_former_holder_does_not_delete_the_value_of_the_next_one(other, make_q
     queue.put("a")
     with ExitStack() as later:
         with pytest.raises(LeaseLost, match="no longer held"), queue.take(ttl=TTL_S) as first:  # noqa: PT012
-            other.delete(f"{first.key}.held")
+            other.delete(marker(first))
             second = later.enter_context(queue.take(ttl=TTL_S))
         assert (second.attempt, second.revision > first.revision) == (2, True)
         assert other.txn(when=[second.held])
 
 
-@pytest.mark.parametrize(("suffix", "left"), [("", None), (".held", ("a", 2))])
-def test_the_holder_gets_an_error_if_a_consumer_in_go_takes_one_of_its_keys(other, make_queue, suffix, left):
+@pytest.mark.parametrize(("key_of", "left"), [(lambda job: job.key, None), (marker, ("a", 2))])
+def test_the_holder_gets_an_error_if_a_consumer_in_go_takes_one_of_its_keys(other, make_queue, key_of, left):
     queue = make_queue(other)
     queue.put("a")
     with pytest.raises(LeaseLost), queue.take(ttl=TTL_S) as job:
-        other.delete(job.key + suffix)
+        other.delete(key_of(job))
     assert finish(queue) == left
     assert other.count(prefix="q") == 0
+
+
+def test_producers_that_count_on_from_the_last_key_find_the_number_of_a_held_value(other):
+    """Those of Go and of actcd 0.9 do."""
+    other.put(f"q/00000/{7:016}", "a")
+    with other.priority_queue("q").take(ttl=TTL_S):
+        assert [int(item.key.rpartition("/")[2]) for item in other.range(prefix="q/")] == [7, 7]
 
 
 def test_a_holder_that_has_seen_its_loss_deletes_nothing(other):
@@ -210,14 +221,14 @@ client = actcd.Client({member.endpoint!r}, timeout=60)
 queue = client.queue("q")
 with queue.take(ttl=600) as job:
     with queue.take(ttl=600) as earlier:
-        spare = client.get(earlier.key + ".held").lease
+        spare = list(client.range(prefix=earlier.key))[1].lease
     if child := os.fork():
         assert os.waitpid(child, 0)[1] == 0
         assert client.txn(when=[job.held])
     else:
         assert job.lost
         with queue.take(ttl=600) as own:
-            assert (own.text, client.get(own.key + ".held").lease != spare) == ("c", True)
+            assert (own.text, list(client.range(prefix=own.key))[1].lease != spare) == ("c", True)
 client.close()
 """
     for value in "abc":
@@ -274,7 +285,7 @@ def test_a_lost_answer_neither_fails_nor_repeats_a_job(member, make_client, othe
     [
         (lambda _, __: None, None),
         (lambda other, job: other.delete(job.key), LeaseLost),
-        (lambda other, job: other.delete(f"{job.key}.held"), LeaseLost),
+        (lambda other, job: other.delete(marker(job)), LeaseLost),
         (lambda _, job: job._lease.clock.end(0), OutcomeUnknown),
     ],
 )
