@@ -184,8 +184,10 @@ def test_on_lost_is_called_for_the_present_block_only(client):
     queue, calls, is_lost = client.queue("q"), [], threading.Event()
     for value in "ab":
         queue.put(value)
-    with queue.take(ttl=60, on_lost=lambda: calls.append("earlier")):
-        pass
+    with queue.take(ttl=60, on_lost=lambda: calls.append("earlier")) as job:
+        spare = lease_of(client, job)
+    client.revoke_lease(spare)
+    wait_for(lambda: not client._connections.renewer._leases.all, WAIT_S, "the client has noticed the loss")
     with pytest.raises(LeaseLost), queue.take(ttl=60, on_lost=is_lost.set) as job:  # noqa: PT012
         client.revoke_lease(lease_of(client, job))
         assert is_lost.wait(WAIT_S)
@@ -299,6 +301,22 @@ def test_an_acknowledgement_that_never_arrived_is_repeated(other, monkeypatch, m
     with pytest.raises(error) if error else ExitStack(), other.queue("q").take(ttl=TTL_S) as job:
         monkeypatch.setattr(Connections, "txn", unanswered)
     assert error or other.count(prefix="q") == 0
+
+
+def test_a_deletion_stays_unknown_if_another_holder_may_have_made_it(other, monkeypatch):
+    def unanswered(*_, **__):
+        monkeypatch.setattr(Connections, "txn", overtaken)
+        raise OutcomeUnknown
+
+    def overtaken(*arguments, **options):
+        monkeypatch.undo()
+        job._lease.clock.end(0)
+        other.delete(prefix="q/")
+        return Connections.txn(*arguments, **options)
+
+    other.queue("q").put("a")
+    with pytest.raises(OutcomeUnknown), other.queue("q").take(ttl=TTL_S) as job:
+        monkeypatch.setattr(Connections, "txn", unanswered)
 
 
 def test_a_take_that_fails_after_its_effect_gives_the_value_back(other, monkeypatch):
