@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from actcd.client.durations import Duration
     from actcd.client.items import Item
 
-PAUSE_FACTORS: Final = (32, 128, 256)
-"""The longest pause after the first, the second and each later conflict, in durations of an attempt."""
+PAUSE_FACTORS: Final = (64, 256)
+"""The longest pause after the first conflict and after each later one, in durations of an attempt."""
 PAUSE_S_MAX: Final = 4.0
 POLL_S_MAX: Final = 0.1
 """Longest time for which the first read after a pause is repeated."""
@@ -58,6 +58,8 @@ class WaitingLists:
         self.by_key: dict[bytes, WaitingList] = {}
         self.tasks: set[object] = set()
         """The tasks on any list."""
+        self.last_success = (b"", 0.0)
+        """The key and the time of the client's last successful update."""
         self._lock = threading.RLock()
 
     def join(self, key: bytes, waiter: Signal) -> WaitingList:
@@ -129,6 +131,10 @@ class Attempts:
             await self._line_up(attempt_s)
         self._began_s = now()
 
+    def succeed(self) -> None:
+        """Record the success of the present attempt."""
+        self._lists.last_success = (self._key, now())
+
     def end(self) -> None:
         """Let the next task begin."""
         if self._place is not None:
@@ -136,6 +142,9 @@ class Attempts:
             self._place = None
 
     async def _pause(self, attempt_s: float) -> None:
+        key, succeeded_s = self._lists.last_success
+        if key == self._key and succeeded_s > self._began_s:  # the rival has the same client, and will line up
+            return
         factor = PAUSE_FACTORS[min(self._conflicts_count, len(PAUSE_FACTORS) - 1)]
         self._conflicts_count += 1
         self._poll_s = min(2 * attempt_s, POLL_S_MAX)

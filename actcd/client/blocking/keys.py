@@ -268,6 +268,7 @@ class Keys:
                     then=[Put(key, value, 0 if item is None else item.lease)],
                     timeout=timeout,
                 ):
+                    attempts.succeed()
                     return value
                 attempts.after_conflict()
         finally:

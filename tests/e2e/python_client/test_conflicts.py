@@ -136,6 +136,20 @@ def test_after_a_conflict_the_next_attempt_pauses_and_follows_a_write(shared, mo
     assert (seen, len(pauses)) == ([None, b"3"], 1)
 
 
+@pytest.mark.parametrize(("rivals_key", "pauses_count"), [("k", 0), ("other", 1)])
+def test_a_conflict_with_an_update_of_the_same_client_needs_no_pause(shared, monkeypatch, rivals_key, pauses_count):
+    def change(old):
+        if old is None:
+            shared.put("k", 0)
+            shared.update(rivals_key, Counter())
+        return "mine"
+
+    pauses = []
+    monkeypatch.setattr(shared._caller, "pause", lambda pause_s, _: pauses.append(pause_s))
+    shared.update("k", change)
+    assert len(pauses) == pauses_count
+
+
 @pytest.mark.usefixtures("patient")
 def test_updates_of_a_key_follow_in_their_order_and_others_do_not_wait(shared):
     with ThreadPoolExecutor(3) as pool, first_on_the_list(shared, "k"):
