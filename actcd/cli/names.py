@@ -16,6 +16,7 @@ TOOL_NAMES: Final = frozenset(
 
 MODULES: Final = {
     **dict.fromkeys(("put", "get", "del", "compaction", "compact"), "kv"),
+    "ls": "ls",
     "watch": "watch",
     "txn": "txn",
     "lease": "lease",
@@ -49,7 +50,7 @@ ALSO_OF_MEMBERS: Final = frozenset({"debug", "discovery-srv", "discovery-srv-nam
 
 COMMAND_NAMES: Final = frozenset({*MODULES, *TOOL_NAMES, "help", "version"})
 
-_REPLACEMENTS: Final = {"ls": "get --prefix --keys-only PREFIX", "set": "put KEY VALUE", "rm": "del KEY"}
+_REPLACEMENTS: Final = {"set": "put KEY VALUE", "rm": "del KEY"}
 
 
 def has_etcds_name() -> bool:

@@ -30,7 +30,7 @@ from actcd.client.errors import (
     Unauthenticated,
     Unavailable,
 )
-from actcd.client.items import Event, Item, LeaseInfo, PutResult, Reload
+from actcd.client.items import Child, Event, Item, LeaseInfo, PutResult, Reload
 from actcd.client.members import Alarm, Member, MemberStatus, Permission, Snapshot
 
 if TYPE_CHECKING:
@@ -86,6 +86,7 @@ __all__ = [
     "Barrier",
     "Cache",
     "CallInfo",
+    "Child",
     "Client",
     "Closed",
     "Compacted",

@@ -38,28 +38,30 @@ class Pager:
         """The number of the last key that was read."""
         self._width = 0
         self._window_count = 0
-        """The keys that were read in this window."""
+        """The keys of this window."""
         self._growth = GROWTH
         self._gap = 0
         """The distance between the two keys around the last empty window.  Groups of keys are often equally spaced."""
 
-    def turn(self, page: RangeResponse) -> None:
-        """Make the request ask for the keys after *page*.
+    def turn(self, page: RangeResponse, skip_to: bytes = b"") -> None:
+        """Make the request ask for the keys after *page*, but none before *skip_to*, which is at most the range's end.
 
-        The page's `count` and `more` then refer to the whole rest of the range.  It may be empty though there is more.
+        The page's `count` and `more` then refer to the whole rest of the range; `count` may include skipped keys.
+        The page may be empty though there is more.
         """
         request, kvs = self._request, page.kvs
         if self._keeps_revision and request.revision <= 0:
             request.revision = page.header.revision
         is_last_window = request.range_end == self._end
-        if is_last_window and not page.more:
+        if skip_to == self._end or (is_last_window and not page.more):
+            page.more = False
             return
-        in_window_count, goes_on = page.count, page.more
+        in_window_count, goes_on = page.count, page.more and (is_last_window or skip_to < request.range_end)
         if not is_last_window:
             page.count, page.more = max(self._left_count, page.count), True
         self._left_count = page.count - len(kvs)
-        self._window_count += len(kvs)
-        request.key = kvs[-1].key + b"\0" if goes_on else request.range_end
+        self._window_count = max(self._window_count, in_window_count)
+        request.key = max(kvs[-1].key + b"\0" if goes_on else request.range_end, skip_to)
         if not kvs:
             self._open_window(max(self._growth * self._width, 2 * self._gap))
             self._growth *= self._growth

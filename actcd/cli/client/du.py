@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Final
 from actcd.cli.client.du_sources import DENIED, Counted, count_running, count_stopped
 from actcd.cli.client.errors import EXIT_INTERRUPTED, CallError, CommandError
 from actcd.cli.client.options import HEX, client_of
-from actcd.cli.client.usage_output import FORMAT, SHARED, bar, put_text
+from actcd.cli.client.usage_output import FORMAT, SEPARATOR, SHARED, bar, key_text, put_text
 from actcd.cli.command import BadArguments, Command, Word
 from actcd.cli.option import number_option, text_option
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.output import ProgressLine
-from actcd.core.printable import printable_key, shortened
+from actcd.core.printable import shortened
 from actcd.core.sizes import human_size
 from actcd.core.usage.disk_usage import LARGEST_MAX, NAME_BYTES_MAX, Usage
 from actcd.inputs.kinds import Input
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 _DEPTH = number_option("depth", "Levels of prefixes below PREFIX", 2)
 _PREFIXES = number_option("prefixes", f"Number of the largest prefixes to show, at most {LARGEST_MAX}", 25)
 _KEYS = number_option("keys", f"Number of the largest keys to show, at most {LARGEST_MAX}", 5)
-_SEPARATOR = text_option("separator", "The text with which a prefix ends", "/")
 _FROM = text_option(
     "from", "Count a snapshot, or the data directory of a stopped actcd or etcd", "", "FILE", kind=Input.READ_PATH
 )
@@ -44,14 +43,12 @@ def _du(given: Invocation) -> None:
     as_json = given[FORMAT] == "json"
     if max(given[_PREFIXES], given[_KEYS]) > LARGEST_MAX:
         raise BadArguments(f"--prefixes and --keys can be at most {LARGEST_MAX}")
-    if not given[_SEPARATOR]:
-        raise BadArguments("--separator cannot be empty")
     request = DiskUsageRequest(
         prefix=os.fsencode(given.word(0)),
         depth=min(given[_DEPTH], NAME_BYTES_MAX),
         prefixes_max=given[_PREFIXES],
         keys_max=given[_KEYS],
-        separator=os.fsencode(given[_SEPARATOR]),
+        separator=os.fsencode(given[SEPARATOR]),
     )
     client = None if given[_FROM] else client_of(given)
     try:
@@ -96,8 +93,7 @@ def lines(counted: Counted, *, as_hex: bool = False) -> Iterator[str]:
     total, prefixes, keys = counted.usage
 
     def name(usage: Usage) -> str:
-        text = "".join(f"\\x{byte:02x}" for byte in usage.name) if as_hex else printable_key(usage.name)
-        return shortened(text, _NAME_LENGTH_MAX)
+        return shortened(key_text(usage.name, as_hex=as_hex), _NAME_LENGTH_MAX)
 
     def row(usage: Usage, count: str, label: str) -> str:
         history = human_size(usage.history_bytes) if counted.has_history else "?"
@@ -146,7 +142,7 @@ COMMANDS = (
         "an etcd, a snapshot is downloaded into the temporary folder; users other than root get the live keys alone.",
         _du,
         (Word("PREFIX", "Count only the keys that begin with it", optional=True),),
-        (_DEPTH, _PREFIXES, _KEYS, _SEPARATOR, _FROM),
+        (_DEPTH, _PREFIXES, _KEYS, SEPARATOR, _FROM),
         examples=("actcd du", "actcd du /registry/pods/ --depth 1", "actcd du --from backup.db -w json"),
         shared=SHARED,
     ),

@@ -1,15 +1,31 @@
-"""Output that `actcd du` and `actcd top` share."""
+"""Output that `actcd du`, `actcd ls` and `actcd top` share."""
 
 from __future__ import annotations
 
 import sys
 
 from actcd.cli.client.options import GLOBAL, WRITE_OUT
-from actcd.cli.option import write_out
+from actcd.cli.option import Option, write_out
+from actcd.config.errors import BadValue
+from actcd.core.printable import printable_key
 
 FORMAT = write_out("simple", "table", "json")
 SHARED = tuple(FORMAT if option is WRITE_OUT else option for option in GLOBAL)
-"""The options of all client commands, with `--write-out` limited to the formats of `du` and `top`."""
+"""The options of all client commands, with `--write-out` limited to the formats of these three."""
+
+
+def _read_separator(text: str) -> str:
+    if not text:
+        raise BadValue("it cannot be empty")
+    return text
+
+
+SEPARATOR = Option("separator", _read_separator, "/", "The text with which a prefix ends")
+
+
+def key_text(key: bytes, *, as_hex: bool) -> str:
+    """Return *key* as printable text in one line."""
+    return "".join(f"\\x{byte:02x}" for byte in key) if as_hex else printable_key(key)
 
 
 def bar(solid: float, shaded: float, whole: float, width: int) -> str:

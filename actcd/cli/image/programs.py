@@ -45,10 +45,10 @@ def actcd_arguments(argv: Sequence[str]) -> list[str]:
 
 
 def _is_program(word: str) -> bool:
-    """Our commands come first, because `du` is also a program."""
+    """Our commands come first, because `du` is also a program.  With `ls`, people look into a container's volumes."""
     import shutil  # slow to import, and the health check does not need it
 
-    return word not in COMMAND_NAMES and not word.startswith("-") and ("/" in word or bool(shutil.which(word)))
+    return word not in COMMAND_NAMES - {"ls"} and not word.startswith("-") and ("/" in word or bool(shutil.which(word)))
 
 
 def _tool_arguments(name: str, arguments: list[str]) -> list[str]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 GROUPS: Final = {
-    "Keys": "put get del watch txn lease lock elect",
+    "Keys": "put get del ls watch txn lease lock elect",
     "State and load": "status endpoint du top",
     "Cluster": "cluster member move-leader downgrade",
     "Maintenance": "check-config compaction defrag alarm",

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING, Final, NamedTuple, NoReturn, Self
+from typing import TYPE_CHECKING, Final, NamedTuple, NoReturn, Protocol, Self
 
 from actcd.client.drivers.aio import Lock, Startable, opened
-from actcd.client.items import Item, item_of
+from actcd.client.items import Child, Item, decode, item_of
+from actcd.client.level import Level
 from actcd.client.log import warn_of_slash
 from actcd.client.methods import LOCAL_RANGE, RANGE
 from actcd.client.paging import Pager
@@ -22,14 +23,24 @@ if TYPE_CHECKING:
 PAGE_KEYS: Final = 1000
 
 
-class Page(NamedTuple):
+class Page[T](NamedTuple):
     """One page of a range."""
 
-    items: list[Item]
+    items: list[T]
     revision: int
     """The revision of all pages."""
     keys_count: int
     """The number of keys from this page to the end of the range, regardless of the limit and of filters."""
+
+
+class Source[T](Protocol):
+    """The reads that an AsyncRange iterates over."""
+
+    interval: tuple[bytes, bytes]
+    has_next: bool
+
+    async def read(self) -> Page[T]:
+        """Return the next page."""
 
 
 class Pages:
@@ -46,7 +57,7 @@ class Pages:
         self._filter = RevisionFilter.of(request)
         self.has_next = True
 
-    async def read(self) -> Page:
+    async def read(self) -> Page[Item]:
         """Return the next page."""
         request = self._request
         own_filter = self._filter if self._filter is not None and self._filter.is_in_client else None
@@ -67,20 +78,48 @@ class Pages:
         return Page(list(map(item_of, kvs)), request.revision, answer.count)
 
 
-async def read_pages(connections: Connections, request: rpc.RangeRequest) -> AsyncIterator[Page]:
+class LevelPages:
+    """The reads of the children of *prefix*.  *request* asks for all of its keys."""
+
+    def __init__(
+        self,
+        connections: Connections,
+        request: rpc.RangeRequest,
+        prefix: bytes,
+        separator: bytes,
+        timeout_s: Duration | None,
+    ) -> None:
+        self._connections = connections
+        self._request = request
+        self.interval = request.key, request.range_end
+        self._timeout_s = timeout_s
+        self._level = Level(request, prefix, separator)
+        self.has_next = True
+
+    async def read(self) -> Page[Child]:
+        """Return the next page."""
+        request = self._request
+        method = LOCAL_RANGE if request.serializable else RANGE
+        answer = await self._connections.call(method, request, *self.interval, self._timeout_s)
+        found = [Child(decode(name), None if kv is None else item_of(kv)) for name, kv in self._level.children(answer)]
+        self.has_next = self._level.has_next
+        return Page(found, request.revision, answer.count)
+
+
+async def read_pages(connections: Connections, request: rpc.RangeRequest) -> AsyncIterator[Page[Item]]:
     """Yield the pages of *request*; at least one."""
     pages = Pages(connections, request)
     while pages.has_next:
         yield await pages.read()
 
 
-class AsyncRange(Startable):
-    """An iterator over the items of a range.  Nothing is read before it is used."""
+class AsyncRange[T = Item](Startable):
+    """An iterator over the items of a range, or the children of a prefix.  Nothing is read before it is used."""
 
-    def __init__(self, pages: Pages) -> None:
+    def __init__(self, pages: Source[T]) -> None:
         self._pages = pages
-        self._first: Page | None = None
-        self._items: deque[Item] = deque()
+        self._first: Page[T] | None = None
+        self._items: deque[T] = deque()
         self._reading = Lock()
         self._is_closed = False
 
@@ -110,7 +149,7 @@ class AsyncRange(Startable):
     def __aiter__(self) -> Self:
         return self
 
-    async def __anext__(self) -> Item:
+    async def __anext__(self) -> T:
         while not self._is_closed:
             try:
                 return self._items.popleft()
@@ -131,7 +170,7 @@ class AsyncRange(Startable):
                 self._items.extend(page.items)
             return bool(self._items) or self._pages.has_next
 
-    def _first_page(self) -> Page:
+    def _first_page(self) -> Page[T]:
         opened(self)
         if self._first is None:
             raise ValueError("the range is not read yet: it has to be awaited or iterated first")

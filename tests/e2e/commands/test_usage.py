@@ -1,4 +1,4 @@
-"""`actcd du`, `actcd top` and limits, on members that run as processes."""
+"""`actcd du`, `actcd ls`, `actcd top` and limits, on members that run as processes."""
 
 import json
 import re
@@ -88,6 +88,38 @@ def test_du_equals_the_count_of_a_snapshot_from_every_source(is_etcd, make_serve
         assert by_name(command(server, "du", f"--from={path}", *EVERYTHING)) == counted(records, b"", 3)
     snapshot.write_bytes(snapshot.read_bytes()[:20_001])
     assert "cut off" in command(server, "du", f"--from={snapshot}", code=1)
+
+
+@pytest.mark.parametrize("is_etcd", [False, True])
+def test_ls_lists_one_level_also_for_a_user_who_has_only_that_prefix(is_etcd, make_server, command):
+    server, ann = make_server(real_etcd() if is_etcd else None, FAST), "--user=ann:secret"
+    with Client(server.endpoint, timeout=60) as client:
+        for key in (HOSTILE, "a/key", "a/key/below", "b:c"):
+            client.put(key, "")
+        client.put("a/key", "value", lease=client.grant_lease(600, lease_id=0xABC))
+        assert command(server, "ls") == "/\na/\nb:c\n"
+        assert command(server, "ls", "/") == "/<b>\\x1b[2J\\n\\xff/\n"
+        assert command(server, "ls", "b", "--separator=:", "--hex") == "\\x62\\x3a\n"
+        assert command(server, "ls", "--rev=2") == "/\n"
+        assert command(server, "ls", "-l", "none") == ""
+        (hostile,) = json.loads(command(server, "ls", "/", "-w", "json"))["children"]
+        assert b64decode(hostile["name_base64"]) == HOSTILE.removesuffix(b"key")
+        enable_auth(client)
+    assert [line.split() for line in command(server, "ls", "-l", "a/", ann).splitlines()] == [
+        ["BYTES", "CREATED", "MODIFIED", "VERSION", "LEASE", "KEY"],
+        ["5", "3", "6", "2", "0000000000000abc", "a/key"],
+        [*"-----", "a/key/"],
+    ]
+    details = {"value_bytes": 5, "create_revision": 3, "mod_revision": 6, "version": 2, "lease": "0000000000000abc"}
+    assert json.loads(command(server, "ls", "-l", "a/", ann, "-w", "json")) == {
+        "revision": 6,
+        "children": [
+            {"name": "a/key", "name_base64": "YS9rZXk=", "is_folder": False, **details},
+            {"name": "a/key/", "name_base64": "YS9rZXkv", "is_folder": True},
+        ],
+    }
+    assert "permission denied" in command(server, "ls", ann, code=1)
+    assert "cannot be empty" in command(server, "ls", "--separator=", code=1)
 
 
 def test_the_stream_that_etcd_3_7_sends_to_other_users_than_root_has_every_live_key(make_server):

@@ -35,6 +35,30 @@ def test_windows_return_each_key_of_the_range_at_one_revision(
     assert not caplog.records
 
 
+@pytest.mark.parametrize("namespace", ["", "inner/"])
+def test_children_are_those_of_one_revision(client, make_client, member, namespace, monkeypatch):
+    monkeypatch.setattr("actcd.client.level.PAGE_KEYS_MAX", 2)
+    before = client.put(f"{namespace}k", "old")
+    client.txn(then=[Put(namespace + key, "new") for key in ("k", *KEYS)])
+    inner = make_client(member.endpoint, namespace=namespace)
+    found = inner.children()
+    children = iter(found)
+    first = next(children)
+    revision = inner.put("c/later", "") - 1
+    inner.delete(prefix="b/")
+    assert [(each.key, each.is_folder, each.item and each.item.text) for each in (first, *children)] == [
+        ("a/", True, None),
+        ("b/", True, None),
+        ("k", False, "new"),
+        ("x/", True, None),
+    ]
+    assert (found.revision, found.total) == (revision, len(KEYS) + 1)
+    assert [each.item.value for each in inner.children(revision=before)] == [b"old"]
+    assert [each.item.value for each in inner.children("k", keys_only=True, local=True)] == [b""]
+    assert [each.key for each in inner.children("a", separator=b"part")] == ["a/with/a/common/part"]
+    assert list(inner.children("none/")) == []
+
+
 def test_a_callback_sees_the_cache_at_the_revision_of_its_change(member):
     """The first callback waits, so that the server sends the later changes together."""
     seen, may_go_on = [], threading.Event()

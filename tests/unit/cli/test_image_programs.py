@@ -1,6 +1,7 @@
 """The command lines of the image's programs."""
 
 import socket
+import sys
 
 import pytest
 
@@ -29,6 +30,13 @@ from actcd.cli.image.programs import actcd_arguments
 )
 def test_a_command_line_is_translated(given, meant):
     assert actcd_arguments(given.split()) == meant.split()
+
+
+def test_ls_as_the_command_of_a_container_lists_files(monkeypatch):
+    monkeypatch.setattr("signal.signal", lambda *_: None)
+    monkeypatch.setattr("os.execvp", lambda _, arguments: sys.exit(" ".join(arguments)))
+    with pytest.raises(SystemExit, match=r"^ls -l /data$"):
+        actcd_arguments(["actcd-entrypoint", "ls", "-l", "/data"])
 
 
 @pytest.mark.parametrize("given", ["etcdctl --debug", "etcdutl --data-dir d", "etcdutl defrag", "etcdutl put a b"])

@@ -1,35 +1,13 @@
 """The requests for the pages of a range."""
 
-from bisect import bisect_left
 from random import Random
 
 import pytest
 
 from actcd.client import paging
 from actcd.client.paging import pages_of
-from actcd.proto.kv_pb2 import KeyValue
-from actcd.proto.rpc_pb2 import RangeRequest, RangeResponse
-
-KEYS = [b"a", b"a\0", b"b", b"c", b"d"]
-
-
-class GrowingStore:
-    """Has a new revision after each read, and records the requested ones, and the keys that it has counted."""
-
-    def __init__(self, keys=KEYS):
-        self.keys = sorted(set(keys))
-        self.revisions = []
-        self.counted = 0
-
-    def read(self, request):
-        self.revisions.append(request.revision)
-        first = bisect_left(self.keys, request.key)
-        end = len(self.keys) if request.range_end == b"\0" else bisect_left(self.keys, request.range_end)
-        assert request.range_end == b"\0" or request.key < request.range_end
-        self.counted += end - first
-        kvs = [KeyValue(key=key) for key in self.keys[first : min(end, first + request.limit)]]
-        header = {"revision": 6 + len(self.revisions)}
-        return RangeResponse(header=header, kvs=kvs, more=end - first > len(kvs), count=end - first)
+from actcd.proto.rpc_pb2 import RangeRequest
+from tests.unit.client.growing_store import KEYS, GrowingStore
 
 
 def asking(key=b"a", end=b"\0", **fields):

@@ -169,7 +169,7 @@ def test_check_config_takes_the_flags_and_variables_of_a_member(tmp_path):
     assert "would check no peer" in checked(*flags, ETCD_PEER_CLIENT_CERT_AUTH="true").lines[0]
 
 
-@pytest.mark.parametrize(("old", "new"), [("ls", "get --prefix"), ("set", "put"), ("rm", "del")])
+@pytest.mark.parametrize(("old", "new"), [("set", "put"), ("rm", "del")])
 def test_a_command_of_the_v2_api_names_its_replacement(old, new):
     exit_code, [line] = parse([old, "/a"], {}, MACHINE)
     assert (exit_code, f"use 'actcd {new}" in line) == (1, True)

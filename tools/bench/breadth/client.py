@@ -5,12 +5,15 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager
+from functools import partial
+from random import Random
 from typing import Any, Final
 
 import grpc
 
 from actcd import AsyncClient, Client
 from actcd.client import Get, Put
+from actcd.core.prefixes import prefix_end
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import CHANNEL_OPTIONS, aio_channel, stubs
 from tools.bench.breadth.data import PREFIX, puts, whole
@@ -57,6 +60,29 @@ def client_ranges(lab: Lab) -> Iterator[Figure]:
             before_ms = member.used_ms
             yield Figure(f"a {name} of n", _own_ms(work if lab.is_ours else read_at_once))
             yield Figure(f"etcd's time for a {name} of n", member.used_ms - before_ms)
+
+
+def levels(lab: Lab) -> Iterator[Figure]:
+    """The time of the client and the member. The baseline is one Range of all keys, without values."""
+    for is_etcd in (False, True):
+        member = lab.member(is_etcd=is_etcd)
+        with Client(member.address, timeout=TIMEOUT_S) as client:
+            for size in (1, 10, 100, 1000):
+                prefix = b"/%d/" % size
+                names = [b"%x" % Random(at).getrandbits(64) for at in range(lab.n // size + 1)]
+                below = [b"/%d" % at for at in range(size)] if size > 1 else [b""]
+                member.write(puts([prefix + name + rest for name in names for rest in below][: lab.n], 20))
+                member.settle()
+                request = pb.RangeRequest(key=prefix, range_end=prefix_end(prefix), keys_only=True)
+                ours: Work = partial(list, client.children(prefix, keys_only=True))
+                theirs = partial(_keys, member, request)
+                before_ms = member.used_ms
+                used_ms = _own_ms(ours if lab.is_ours else theirs) + member.used_ms - before_ms
+                yield Figure(f"n/{size} children of n keys{' at etcd' if is_etcd else ''}", used_ms)
+
+
+def _keys(member: Endpoint, request: pb.RangeRequest) -> list[bytes]:
+    return [kv.key for kv in member.read(request).kvs]
 
 
 def client_cache(lab: Lab) -> Iterator[Figure]:
@@ -214,4 +240,4 @@ def queues(lab: Lab) -> Iterator[Figure]:
             yield Figure(f"the first {name} of 8 new objects", member.cost_ms(_own_ms, work, 8))
 
 
-ROWS: Final = (client_ranges, client_cache, client_calls, queues)
+ROWS: Final = (client_ranges, levels, client_cache, client_calls, queues)
