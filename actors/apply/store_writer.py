@@ -1,9 +1,9 @@
 """Writes applied changes to the disk in the background.
 
 Changes are readable as soon as they are applied. The raft log contains them, so a crash loses none. They are collected
-for a tenth of a second, as in etcd, or until there are enough for a batch. A thread writes them, and may wait for the
-disk or for LevelDB's merges. The size of unwritten changes is limited: beyond UNWRITTEN_BYTES_MAX, no further entries
-are applied, and writing clients are slowed down long before that (core/apply/write_admission.py).
+for up to half a second, or until there are enough for a batch. A thread writes them, and may wait for the disk or for
+LevelDB's merges. The size of unwritten changes is limited: beyond UNWRITTEN_BYTES_MAX, no further entries are applied,
+and writing clients are slowed down long before that (core/apply/write_admission.py).
 
 A write for which the disk has no space is tried again until it succeeds. Its batch stays in memory.
 """
@@ -34,7 +34,12 @@ if TYPE_CHECKING:
     from actcd.core.steps import Steps
 
 GATHER_S: Final = 0.1
-"""Maximum time between a change and its write."""
+"""Time between a change and its write, as in etcd."""
+
+SMALL_BATCH_BYTES: Final = 512 << 10
+GATHER_S_MAX: Final = 0.5
+"""The same time after a smaller batch than that. Each batch costs as much as about 60 puts, which would take a large
+part of a member that gets little processor time."""
 
 RETRY_S: Final = 0.5
 """Pause after a write that has found the disk full."""
@@ -77,6 +82,7 @@ class StoreWriter:
         self._clock = clock
         self._logger = logger
         self._scheduled = False
+        self._gather_s = GATHER_S
         self._is_busy = False
         """Whether a write is running, or waits for space."""
         self._postponed: Callable[[], None] | None = None
@@ -110,7 +116,7 @@ class StoreWriter:
                 self.write()
             elif not self._scheduled:
                 self._scheduled = True
-                self._write_after(GATHER_S)
+                self._write_after(self._gather_s)
 
     def tick(self) -> None:
         """Free the rows that no view needs any more, and renew the backend if it asks for that."""
@@ -162,6 +168,7 @@ class StoreWriter:
             self._replies.run_in_worker(self._worker, prepare, self._end_preparation)
         elif store.unsealed or self._syncs:
             self._syncing, self._syncs = self._syncs, []
+            self._gather_s = GATHER_S_MAX if store.staging.staged_bytes < SMALL_BATCH_BYTES else GATHER_S
             emptied, self._merging_count = store.emptied[self._merging_count :], len(store.emptied)
             # After a sync, a snapshot may replace the store, so no merge may follow it.
             before, after = (emptied, []) if self._syncing else ([], emptied)

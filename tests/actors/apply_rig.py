@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, cast
 from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.apply.background_compaction import CompactionRate
 from actcd.actors.apply.snapshot_trigger import SnapshotPolicy
-from actcd.actors.apply.store_writer import GATHER_S
+from actcd.actors.apply.store_writer import GATHER_S_MAX
 from actcd.actors.messages.apply import (
     ApplyEntries,
 )
@@ -106,7 +106,7 @@ class Machine:
 
     def write(self) -> None:
         """Let the time pass after which changes are written, and write them."""
-        self.dispatcher.later.advance(GATHER_S)
+        self.dispatcher.later.advance(GATHER_S_MAX)
         self.dispatcher.run()
         self.work()
 
