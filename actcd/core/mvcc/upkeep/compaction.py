@@ -20,12 +20,13 @@ from actcd.core.mvcc.key_encoding import (
     RECORDS,
     TOMBSTONE,
     Bucket,
-    encode_revision,
+    history_key,
     history_prefix,
     record_key,
     record_key_of_history,
     record_revision,
     record_start,
+    revision_at,
 )
 from actcd.core.mvcc.record import key_of, succession
 from actcd.core.steps import Meter, next_rows
@@ -93,7 +94,7 @@ class Compaction:
             return True
         staging = self._staging
         target = self._targets[0]
-        removed: dict[bytes, bytes | None] = {}
+        removed: list[bytes] = []
         superseded = _Superseded(staging.key_index.predecessors, staging.finder(), self._finished, target)
         meter = Meter()
         end = record_start(target + 1)
@@ -102,7 +103,7 @@ class Compaction:
             doomed = superseded.by(at, kv)
             if removed and len(removed) + len(doomed) > 2 * limit:  # there are two rows for each revision
                 break
-            removed.update(doomed)
+            removed += doomed
             self.removed_count += len(doomed) // 2
             self.scanned_count += 1
             self._cursor = at + b"\x00"
@@ -111,13 +112,13 @@ class Compaction:
                 break
         else:
             self._cursor = stop
-            if stop == end:
-                self._finish(removed)
-        for key, value in removed.items():
+        for key in removed:
             if key.startswith(RECORDS):
                 staging.remove_record(key)
             else:
-                staging.change(key, value)
+                staging.change(key, None)
+        if self._cursor == end:
+            self._finish()
         return not self._targets
 
     def _after_removed(self, end: bytes) -> bytes:
@@ -126,11 +127,11 @@ class Compaction:
         marks = next_rows(scan)
         return RECORDS + marks[-1][1:] + b"\x00" if next(scan, None) else end
 
-    def _finish(self, removed: dict[bytes, bytes | None]) -> None:
+    def _finish(self) -> None:
         self._finished, self._is_resumed = self._targets.popleft(), False
         self._cursor = record_start(self._finished)
         self._staging.key_index.forget(self._finished)
-        removed[FINISHED] = _mark(self._finished)
+        self._staging.change(FINISHED, _mark(self._finished))
 
 
 class _Superseded:
@@ -148,38 +149,33 @@ class _Superseded:
         self._finished = finished
         self._target = target
         self._newest: dict[bytes, bytes] = {}
-        """For each key, the history key of its latest change if that is a put."""
+        """For each key, the record key of its latest change if that is a put."""
 
-    def by(self, at: bytes, kv: bytes) -> dict[bytes, None]:
+    def by(self, at: bytes, kv: bytes) -> list[bytes]:
         """Return the rows to remove because of the record *at*: the previous put, and a tombstone's own record."""
         main, sub, tombstone = record_revision(at)
         key = key_of(kv)
-        prefix = history_prefix(key)
-        own = prefix + encode_revision(main, sub)
-        doomed: dict[bytes, None] = {}
-        before = self._newest.pop(key, None)
+        doomed: list[bytes] = []
+        before = self._newest.get(key, b"")
+        self._newest[key] = b"" if tombstone else at
         # Earlier revisions were already removed by the last compaction, and LevelDB is slow at searching ranges with
         # many deleted rows.
-        if before is None and main > self._finished and (tombstone or _may_follow(kv, key)):
-            before = self._predecessor(prefix, main, sub)
-        if before is not None:
-            doomed[before] = doomed[record_key_of_history(before)] = None
-        if not tombstone:
-            self._newest[key] = own
-        elif main < self._target:
-            doomed[own] = doomed[at] = None
+        if not before and main > self._finished and (tombstone or _may_follow(kv, key)):
+            before = self._predecessor(key, main, sub)
+        if before:
+            before_main, before_sub = revision_at(before, 1)
+            doomed = [history_key(key, before_main, before_sub), before]
+        if tombstone and main < self._target:
+            doomed += [history_key(key, main, sub), at]
         return doomed
 
-    def _predecessor(self, prefix: bytes, main: int, sub: int) -> bytes | None:
-        """Return the history key of the put that a change has replaced, unless it is removed."""
+    def _predecessor(self, key: bytes, main: int, sub: int) -> bytes:
+        """Return the record key of the put that a change has replaced; empty if it is removed."""
         replaced_main, replaced_sub = self._predecessors.find(main, sub)
         if replaced_main:
-            return prefix + encode_revision(replaced_main, replaced_sub)
-        found = self._find(prefix, prefix + encode_revision(main, sub))
-        if found is None:
-            return None
-        at, mark = found
-        return None if mark == TOMBSTONE else at
+            return record_key(replaced_main, replaced_sub)
+        found = self._find(history_prefix(key), history_key(key, main, sub))
+        return b"" if found is None or found[1] == TOMBSTONE else record_key_of_history(found[0])
 
 
 def _may_follow(kv: bytes, key: bytes) -> bool:
