@@ -69,7 +69,8 @@ def range_pieces(view: View, request: RangeRequest, header: bytes, meter: Meter)
         if has_filters or (found.count > 1 and (request.sort_target != _BY_KEY or request.sort_order == _DESCEND)):
             records = yield from _select(found, request, meter)
             more = 0 < limit < len(records)
-            contents = _in_pieces(records[:limit] if more else records, request.keys_only, meter)
+            has_values = request.sort_target == _BY_VALUE  # otherwise, those of keys alone were not read
+            contents = _in_pieces(records[:limit] if more else records, request.keys_only and has_values, meter)
         else:
             contents = _joined(found.records(limit, request.keys_only))
         for piece in contents:
