@@ -11,7 +11,8 @@ from typing import Final
 
 from actcd.net.undelivered import is_stalled, reset_at_close
 
-PIECE_BYTES_MAX: Final = 1 << 16
+PIECE_BYTES_MAX: Final = 1 << 18
+"""Larger pieces need fewer turns of the loop.  Each direction whose sink is slow keeps one in memory."""
 
 
 async def pass_on(here: socket.socket, there: socket.socket) -> None:
