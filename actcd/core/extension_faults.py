@@ -67,6 +67,10 @@ class Failures:
     def clear(self) -> None:
         self._streaks.clear()
 
+    def errors(self) -> list[str]:
+        """Return the last error of each work that has not succeeded since, however recent.  Requests are left out."""
+        return [each.fault.error for each in self._streaks.values() if not each.is_request]
+
     def lasting(self, now_s: float) -> Fault | None:
         """Return the latest failure of the first work whose failures count."""
         return next((each.fault for each in self._streaks.values() if each.counts(now_s)), None)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, assert_never
 
 from actcd.actors.extensions.faults import REVIEW_EVERY_S, review
 from actcd.actors.messages.common import Reply
-from actcd.actors.messages.extension import Actors, Metrics, PeerStatus, TrackedMessage
+from actcd.actors.messages.extension import Actors, FailedWork, Metrics, PeerStatus, TrackedMessage
 from actcd.actors.messages.extension_supervisor import (
     AskPeerStatus,
     Describe,
@@ -94,7 +94,8 @@ class Reports:
                 asked, outcome = self._gathering.pop(message.token), message.outcome
                 if isinstance(asked, GatherMetrics):
                     assert isinstance(outcome, tuple), type(outcome)
-                    self._answer(asked.instance, Metrics(asked.token, outcome, tuple(self._slow)))
+                    failed = tuple(work for each in self._keeper.configured() for work in _failed_work(each))
+                    self._answer(asked.instance, Metrics(asked.token, outcome, tuple(self._slow), failed))
                 else:
                     response = outcome if isinstance(outcome, PeerResponse) else PeerResponse(0, b"")
                     self._answer(asked.instance, PeerStatus(asked.token, response.status, response.body))
@@ -139,6 +140,11 @@ def _status(extension: Extension) -> dict[str, object]:
         "mailbox_depth": 0 if extension.instance is None else extension.instance.dispatcher.depth,
         "calls_lost": extension.audit.lost_in_all,
     }
+
+
+def _failed_work(extension: Extension) -> list[FailedWork]:
+    samples = () if extension.instance is None else tuple(extension.instance.samples)
+    return [FailedWork(extension.name, error, samples) for error in extension.cycle.failures.errors()]
 
 
 def _samples(extension: Extension) -> list[Sample]:

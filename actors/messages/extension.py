@@ -63,6 +63,16 @@ class StreamEnded(NamedTuple):
     """For a watch whose start revision was compacted: the oldest available revision."""
 
 
+class FailedWork(NamedTuple):
+    """A job of an extension whose last attempt has failed."""
+
+    extension: str
+    error: str
+    """It may contain keys, paths and URLs, so no page without a login shows it."""
+    samples: Sequence[Sample]
+    """The metrics that the extension has published."""
+
+
 class Metrics(NamedTuple):
     """The metrics requested with *token*: those of /metrics, except for the ones of the Python process."""
 
@@ -70,6 +80,7 @@ class Metrics(NamedTuple):
     samples: Sequence[Sample]
     slow_requests: Sequence[SlowRequest] = ()
     """The latest requests that took longer than ``warning-unary-request-duration``, oldest first."""
+    failed_work: Sequence[FailedWork] = ()
 
 
 class PeerStatus(NamedTuple):

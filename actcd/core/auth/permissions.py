@@ -71,6 +71,10 @@ class KeyRanges:
         self._starts.append(start)
         self._ends.append(end)
 
+    def ranges(self) -> list[tuple[bytes, bytes]]:
+        """Return the intervals in order, each as key and range_end."""
+        return [(start, end or FROM_KEY) for start, end in zip(self._starts, self._ends, strict=True)]
+
     def end_of(self, key: bytes) -> bytes | None:
         """Return the end of the interval that contains *key*; None if it is unbounded or does not exist."""
         return self._ends[bisect_right(self._starts, key) - 1] if self.covers(key, b"") else None

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.core.auth.permissions import READ, WRITE, KeyRanges, Permission
+from actcd.core.auth.permissions import EVERYTHING, READ, WRITE, KeyRanges, Permission
 from actcd.core.errors import AuthOldRevision, PermissionDenied, UserEmpty, UserNotFound
 
 if TYPE_CHECKING:
@@ -133,6 +133,15 @@ class AuthRules:
         if self.enabled and not self.is_root(identity):
             for key in keys:
                 self.check_key(identity, key, b"", access)
+
+    def permitted(self, identity: AuthInfo, access: int) -> KeyRanges:
+        """Return the keys that pass check_keys() for *access*, READ or WRITE."""
+        if not self.enabled or self.is_root(identity):
+            return KeyRanges([(EVERYTHING.key, EVERYTHING.range_end)])
+        user = self.users.get(identity.user)
+        if user is None or identity.revision < self.revision:
+            return KeyRanges(())
+        return self._ranges_of(user)[access]
 
     def decisive_keys(
         self, identity: AuthInfo, first_from: Callable[[bytes], bytes | None], access: int
