@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
@@ -13,6 +13,37 @@ if TYPE_CHECKING:
 playwright: Any = pytest.importorskip("playwright.sync_api")
 expect = playwright.expect
 expect.set_options(timeout=20_000)
+
+CONSOLE: Final = "actcd.extensions.console.actor:ConsoleActor"
+PHONE: Final = {"width": 360, "height": 740}
+_JSON: Final = {"content-type": "application/json"}
+
+
+def extension(**options: object) -> dict[str, object]:
+    """Return the settings of a member with a console."""
+    return {"extensions": [{"actor": CONSOLE, "options": options}], "bcrypt-cost": 4}
+
+
+def log_in_by_hand(page: Any, name: str, password: str) -> None:
+    page.get_by_label("Name").fill(name)
+    page.get_by_label("Password").fill(password)
+    page.get_by_role("button", name="Log in").click()
+
+
+def button(within: Any, name: str) -> Any:
+    return within.get_by_role("button", name=name, exact=True)
+
+
+def ask(page: Any, name: str, **question: object) -> tuple[int, Any]:
+    """Send a request with the page's session, without the page's own checks; return its status, and JSON or text."""
+    response = page.request.post(page.url.partition("#")[0] + f"api/{name}", data=question or "{}", headers=_JSON)
+    return response.status, response.json() if response.ok else response.text()
+
+
+def expect_no_overflow(page: Any) -> None:
+    """Neither the page nor a dialog scrolls sideways."""
+    boxes = "[document.documentElement, ...document.querySelectorAll('dialog')]"
+    assert page.evaluate(f"{boxes}.every((box) => box.scrollWidth <= box.clientWidth)")
 
 
 @contextmanager

@@ -21,7 +21,7 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
 from actcd.proto import rpc_pb2 as pb
 from actcd.release import VERSION
-from tests.console.browsing import expect, visiting
+from tests.console.browsing import CONSOLE, PHONE, expect, extension, log_in_by_hand, visiting
 from tests.e2e.client import connect
 from tests.e2e.cluster import cluster_of
 from tests.e2e.harness import Server, actcd, running, wait_for
@@ -33,14 +33,7 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.console
 
-CONSOLE: Final = "actcd.extensions.console.actor:ConsoleActor"
-PHONE: Final = {"width": 360, "height": 740}
 POD: Final = {"apiVersion": "v1", "kind": "Pod", "metadata": {"uid": 12345678901234567890}, "spec": {"image": "web:1"}}
-
-
-def extension(**options: object) -> dict[str, object]:
-    """Return the settings of a member with a console."""
-    return {"extensions": [{"actor": CONSOLE, "options": options}], "bcrypt-cost": 4}
 
 
 @pytest.fixture(scope="module")
@@ -262,7 +255,6 @@ def test_changes_need_a_confirmation(server: Server, open_page: Callable[[str], 
         page.get_by_role("button", name="Put", exact=True).click()
         expect(page.get_by_role("alert")).to_contain_text("has changed since")
         page.get_by_role("button", name="Cancel").click()
-        page.reload()
         expect(page.locator("pre")).to_have_text("by somebody else")
         key = pb.RangeRequest(key="made/hére".encode(), count_only=True)
         for answer, left in (("Cancel", 1), ("Delete", 0)):
@@ -299,6 +291,7 @@ def test_an_alarm_has_advice_and_can_be_disarmed(server: Server, open_page: Call
 def test_a_phone_shows_every_page_without_scrolling_sideways(browser: Any, server: Server, scheme: str) -> None:
     """An operator on call may have only a phone."""
     with visiting(browser, f"http://{server.endpoint}/console", viewport=PHONE, color_scheme=scheme) as page:
+        expect(page.get_by_role("link", name="Access")).to_be_visible()
         for name in page.get_by_role("banner").get_by_role("link").all_text_contents()[1:]:
             page.get_by_role("banner").get_by_role("link", name=name).click()
             expect(page.get_by_role("heading", level=1)).to_be_visible()
@@ -338,12 +331,6 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
         yield started
 
 
-def log_in_by_hand(page: Any, name: str, password: str) -> None:
-    page.get_by_label("Name").fill(name)
-    page.get_by_label("Password").fill(password)
-    page.get_by_role("button", name="Log in").click()
-
-
 def test_users_see_what_their_roles_permit(browser: Any, guarded: Server) -> None:
     """The console has all permissions, but its visitors have only their own."""
     with visiting(browser, f"http://{guarded.endpoint}/console#keys") as page:
@@ -355,10 +342,8 @@ def test_users_see_what_their_roles_permit(browser: Any, guarded: Server) -> Non
         page.get_by_role("link", name="tea").click()
         expect(page.locator("pre")).to_have_text("of ann/tea")
         page.goto(f"http://{guarded.endpoint}/console#keys/bob%2f/bob%2fsecret/")
-        expect(page.get_by_role("status")).to_contain_text("permission denied")
+        expect(page.get_by_text("Your roles do not permit you to read this key.")).to_be_visible()
         assert "of bob" not in page.content()
-        page.get_by_role("link", name="Load").click()
-        expect(page.get_by_role("status")).to_contain_text("permission denied")
         page.get_by_role("link", name="Space").click()
         page.get_by_label("Prefix").fill("ann/")
         page.get_by_role("button", name="Count").click()

@@ -18,14 +18,14 @@ pytestmark = [pytest.mark.console, pytest.mark.skipif(os.geteuid() != 0, reason=
 PERSONS = {"open": ADMINISTRATOR, "administrator": ADMINISTRATOR, "few_rights": SHOP, "machine_root": MACHINE_ROOT}
 VIEWS = {
     "Overview": ("3 members, led by node", ""),
-    "Load": ("requests", "permission denied"),
-    "Actors": ("ArchiveActor", ""),
-    "Keys": ("/shop/", "Your roles permit reads of:/shop/"),
+    "Load": ("requests", None),
+    "Actors": ("ArchiveActor", None),
+    "Keys": ("/shop/", "Your roles permit reads of: /shop/"),
     "Space": ("live", "You cannot read all keys here"),
     "Leases": ("/shop/session", ""),
     "Access": ("/shop/", ""),
 }
-"""A text of each view, and another for the user with few rights if that differs."""
+"""A text of each view, and another for the user with few rights if that differs. None: only root has the view."""
 
 
 @pytest.fixture(scope="module", params=PERSONS)
@@ -49,9 +49,10 @@ def test_every_view(browser, case):
     cluster, person = case
     cluster.administer("actcd put /shop/session 1 --lease $(actcd lease grant 3600 | cut -d' ' -f2)")
     with console_of(browser, cluster, person, 1) as page:
-        expect(page.locator("header nav a")).to_have_text(list(VIEWS))
+        views = {title: texts for title, texts in VIEWS.items() if person != SHOP or texts[1] is not None}
+        expect(page.locator("header nav a")).to_have_text(list(views))
         expect(page.locator("#visitor")).to_have_text("" if cluster.is_open else person.user)  # without "Log out"
-        for title, (result, refusal) in VIEWS.items():
+        for title, (result, refusal) in views.items():
             page.locator("header nav a", has_text=title).click()
             expect(page.locator("header [aria-current]")).to_have_text(title)
             expect(page.locator("body")).to_contain_text(refusal if person == SHOP and refusal else result)

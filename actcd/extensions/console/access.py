@@ -33,6 +33,9 @@ Other machines can reach it without authentication. To use the console, do one o
 - require client certificates (client-cert-auth with trusted-ca-file), and install one in your browser.
 """
 
+READ_ONLY: Final = "This console is read-only. Its option changes: true permits changes."
+NOT_PERMITTED: Final = "Your roles do not permit this."
+
 
 class Denied(Exception):
     """The request is rejected with this HTTP status.  The text is shown to the visitor."""

@@ -12,12 +12,14 @@ access.py controls who can open the console.
 from __future__ import annotations
 
 import json
+from base64 import b64encode
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple, final
 
 from actcd.actors.messages.extension import PeerStatus
+from actcd.core.auth.permissions import READ, WRITE, KeyRanges
 from actcd.extension import (
     ANONYMOUS,
     Actors,
@@ -33,11 +35,12 @@ from actcd.extension import (
 from actcd.extensions.console.access import Denied, Sessions, check_origin
 from actcd.extensions.console.archived_history import ArchivedHistory
 from actcd.extensions.console.calls import as_json, filled, find_call
+from actcd.extensions.console.leases import Leases
 from actcd.extensions.console.members import Members, MemberState, MemberSyncs
 from actcd.extensions.console.overview import UNWATCHED_S, Overview
 from actcd.extensions.console.pages import Pages
 from actcd.extensions.console.pending import PendingRequests, Timeout, Visitor
-from actcd.extensions.console.usage import load, space
+from actcd.extensions.console.usage import load, quota, space
 from actcd.inputs.kinds import Input
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.paths import PATHS
@@ -120,16 +123,20 @@ class ConsoleActor(ExtensionActor):
         members = Members(self.node, self._pending, self.actor_ref.tell, *files)
         self._overview = Overview(self.node, self._pending, members)
         pages = Pages(self.node, self._pending, self._overview, self.actor_ref.tell)
+        self._leases = Leases(self._pending, changes=options.changes)
         self._answers: dict[str, Callable[[Visitor, Question], Coroutine[int, Any, Answer]]] = {
             "overview": self._overview.answer,
             "actors": pages.actors,
             "archives": pages.archives,
             "archived": pages.archived,
             "leader": self._overview.leader,
-            "leases": pages.leases,
+            "lease": self._leases.one,
+            "leases": self._leases.page,
             "load": partial(load, self._pending),
             "login": self._login,
             "logout": self._logout,
+            "quota": partial(quota, self._pending),
+            "revoke": self._leases.revoke,
             "session": self._session,
             "space": partial(space, self.node, self._pending),
             "tail": pages.tail,
@@ -229,7 +236,7 @@ class ConsoleActor(ExtensionActor):
         return {"cookie": self._sessions.close(visitor.asked)}
 
     async def _session(self, visitor: Visitor, _question: Question) -> Answer:
-        """Return the member's name, the user, and what the console permits."""
+        """Return the member's name, the user, and what the console and the user's roles permit."""
         return {
             "member": self.node.member_name,
             "user": visitor.caller.identity.user,
@@ -237,8 +244,15 @@ class ConsoleActor(ExtensionActor):
             "can_log_out": visitor.asked.rules.enabled and visitor.asked.identity == ANONYMOUS,
             "auth": visitor.asked.rules.enabled,
             "changes": self._changes,
+            "is_root": visitor.is_root,
+            "readable": _ranges_as_json(visitor.permitted(READ)),
+            "writable": _ranges_as_json(visitor.permitted(WRITE)),
         }
 
     async def _pass_on(self, visitor: Visitor, name: str, question: Question) -> Answer:
         method, request = find_call(name, question, changes=self._changes)
         return as_json(await self._pending.call(method.path, request, method.response, visitor.caller))
+
+
+def _ranges_as_json(keys: KeyRanges) -> list[list[str]]:
+    return [[b64encode(bound).decode() for bound in bounds] for bounds in keys.ranges()]

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.extensions.console.history import Snapshot, archives_in
+
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+    from actcd.actors.messages.extension import FailedWork
     from actcd.core.seats.failing_extensions import FailingExtension
     from actcd.extensions.console.history import ArchiveState
 
@@ -60,6 +63,7 @@ def notices(
     disk_full: bool,
     archives: Iterable[ArchiveState] = (),
     failing: Iterable[FailingExtension] = (),
+    failed: Sequence[FailedWork] = (),
     follows_list: bool = False,
 ) -> Iterator[Notice]:
     """Yield the current problems, the most severe first.
@@ -84,19 +88,7 @@ def notices(
             yield Notice(
                 f"{each['name']} does not respond", f"Check whether it runs, and read its log. {each['error']}"
             )
-    for extension in failing:
-        yield Notice(
-            f"The extension {extension.name} {extension.fault}",
-            "The event extension-failing in this member's log tells why.",
-        )
-    for archive in archives:
-        if archive.lag_s > ARCHIVE_LAG_S:
-            yield Notice(
-                f"The archive is {archive.lag_s:.0f} s behind",
-                f"Later changes would be lost with the disks. The log tells why {archive.url} is not written.",
-            )
-        elif archive.failing_count:
-            yield Notice("A job of the archive fails", f"A restore from {archive.url} may fail. The log tells why.")
+    yield from _of_extensions(archives, failing, failed)
     for each in members:
         sync_s = each["sync_s"]
         if isinstance(sync_s, float) and sync_s > SYNC_SLOW_S:
@@ -105,6 +97,42 @@ def notices(
                 f"One in a hundred syncs takes longer than {sync_s * 1000:.0f} ms; etcd recommends less than 10 ms. "
                 "Give it a disk of its own, or raise heartbeat-interval and election-timeout.",
             )
+
+
+def _of_extensions(
+    archives: Iterable[ArchiveState], failing: Iterable[FailingExtension], failed: Sequence[FailedWork]
+) -> Iterator[Notice]:
+    """Yield the problems of archives and other extensions, each with its error, which often names the remedy."""
+    of_archives = {archive.url: work for work in failed for archive in archives_in(Snapshot(work.samples))}
+    explained = set()
+    for archive in archives:
+        if notice := _of_archive(archive):
+            work = of_archives.get(archive.url)
+            explained.add(work and work.extension)
+            yield notice._replace(text=f"{notice.text}\n{f'The error: {work.error}' if work else 'The log tells why.'}")
+    for extension in failing:
+        if extension.name not in explained:
+            errors = "".join(f"\nThe error: {work.error}" for work in failed if work.extension == extension.name)
+            text = f"The event extension-failing in this member's log tells why.{errors}"
+            yield Notice(f"The extension {extension.name} {extension.fault}", text)
+
+
+def _of_archive(archive: ArchiveState) -> Notice | None:
+    is_late = (archive.lag_s or 0) > ARCHIVE_LAG_S
+    if not archive.is_lag_known and (is_late or archive.failing_count):
+        return Notice(
+            "The archive cannot be written",
+            f"This member writes nothing to {archive.url}, so changes may be lost with the disks. "
+            "It tries again by itself: fix the cause, or correct the extension's options.",
+        )
+    if is_late:
+        return Notice(
+            f"The archive is {archive.lag_s:.0f} s behind",
+            f"Later changes are not in {archive.url}, and would be lost with the disks.",
+        )
+    if archive.failing_count:
+        return Notice("A job of the archive fails", f"A restore from {archive.url} may fail.")
+    return None
 
 
 def _without_leader(members: Sequence[Mapping[str, object]]) -> Notice:

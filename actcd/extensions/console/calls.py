@@ -1,6 +1,7 @@
 """Methods of etcd's API that the console's pages can call, with their messages as JSON.
 
 The pages use the same JSON as the gateway.  Calls are made with the permissions of the visitor.
+The methods for leases are missing, because they would bypass the rules of leases.py.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from google.protobuf.json_format import MessageToDict, ParseDict, ParseError
 
 from actcd.client.methods import METHODS, Method
-from actcd.extensions.console.access import Denied
+from actcd.extensions.console.access import READ_ONLY, Denied
 from actcd.proto import rpc_pb2 as pb
 
 if TYPE_CHECKING:
@@ -22,10 +23,10 @@ def _methods(*names: str) -> dict[str, Method]:
     return {METHODS[name].path.partition(".")[2]: METHODS[name] for name in names}
 
 
-READS: Final = _methods("Range", "Txn", "LeaseLeases", "LeaseTimeToLive", "UserList", "UserGet", "RoleList", "RoleGet")
+READS: Final = _methods("Range", "Txn", "UserList", "UserGet", "RoleList", "RoleGet")
 """Methods that are always allowed.  Transactions that write are allowed only with the option ``changes``."""
 
-CHANGES: Final = _methods("Compact", "LeaseRevoke", "MoveLeader", "Defragment", "Alarm")
+CHANGES: Final = _methods("Compact", "MoveLeader", "Defragment", "Alarm")
 """Methods that are allowed only with the option ``changes``."""
 
 
@@ -36,7 +37,7 @@ def find_call(name: str, fields: dict[str, Any], *, changes: bool) -> tuple[Meth
         raise Denied(404, f"the console cannot call {name}")
     request = filled(method.request(), fields)
     if not changes and (name in CHANGES or (isinstance(request, pb.TxnRequest) and not is_read(request))):
-        raise Denied(403, "This console is read-only. Its option changes: true permits changes.")
+        raise Denied(403, READ_ONLY)
     return method, request
 
 

@@ -210,14 +210,21 @@ class ArchiveState(NamedTuple):
     """One archive."""
 
     url: str
-    lag_s: float
-    """Age of the newest state that is in the archive completely."""
+    lag_s: float | None
+    """Age of the newest state that is in the archive completely.  None if the writer could not start."""
     lag_revisions: int
     is_writer: bool
     """Whether this member writes it, and not another one."""
     timeline: int = 0
     """The timeline of this member's store; 0 if it has none."""
     failing_count: int = 0
+
+    @property
+    def is_lag_known(self) -> bool:
+        """Until a writer has found its timeline, the lag counts from the start of its process, and is a minimum."""
+        if self.lag_s is None:
+            return False
+        return self.is_writer or bool(self.timeline) or not (self.lag_s or self.failing_count)
 
 
 def archives_in(seen: Snapshot) -> list[ArchiveState]:
@@ -228,7 +235,12 @@ def archives_in(seen: Snapshot) -> list[ArchiveState]:
     )
     return [
         ArchiveState(
-            url, lag_s[url], int(revisions[url]), writer[url] > 0, int(timeline.get(url, 0)), int(failing.get(url, 0))
+            url,
+            lag_s.get(url),
+            int(revisions.get(url, 0)),
+            bool(writer.get(url)),
+            int(timeline.get(url, 0)),
+            int(failing.get(url, 0)),
         )
-        for url in sorted(lag_s)
+        for url in sorted(lag_s.keys() | failing.keys())
     ]

@@ -19,6 +19,7 @@ from actcd.release import COMMIT, VERSION
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from actcd.actors.messages.extension import FailedWork
     from actcd.extension import (
         Metrics,
         NodeApi,
@@ -50,6 +51,7 @@ class Overview:
         self._metrics = Snapshot(())
         self._slow: Sequence[SlowRequest] = ()
         self._failing: Sequence[FailingExtension] = ()
+        self._failed: Sequence[FailedWork] = ()
         self._others: dict[str, MemberState] = {}
         self._times: defaultdict[tuple[str, ...], LastMinute] = defaultdict(LastMinute)
         """Durations of disk syncs by member id (none for this member), and of round trips by member id in
@@ -82,6 +84,7 @@ class Overview:
         self._metrics = Snapshot(metrics.samples)
         self._slow = metrics.slow_requests
         self._failing = failing_extensions(metrics.samples)
+        self._failed = metrics.failed_work
         now_s = clock.monotonic_s()
         self._history.add(now_s, clock.wall_s(), self._metrics)
         for family in (SYNCS, ROUND_TRIPS):
@@ -89,12 +92,15 @@ class Overview:
                 self._times[family, *labels].add(now_s, times)
 
     async def archives(self) -> list[ArchiveState]:
-        """Return the archives that this member is configured to write."""
+        """Return the archives whose writers run at this member."""
         await self.sample(WATCHED_S)
-        return archives_in(self._metrics)
+        return [each for each in archives_in(self._metrics) if each.lag_s is not None]
 
-    async def answer(self, _visitor: Visitor, question: Question) -> Answer:
-        """Return the members, current problems, and the points of the history after *since*."""
+    async def answer(self, visitor: Visitor, question: Question) -> Answer:
+        """Return the members, current problems, and the points of the history after *since*.
+
+        Only root gets what concerns other clients, archives and extensions.
+        """
         since = question.get("since", 0)
         if not isinstance(since, int | float):
             raise Denied(400, "since is not a number")
@@ -102,27 +108,29 @@ class Overview:
         listed = await self._pending.call(PATHS["MemberList"], pb.MemberListRequest(), pb.MemberListResponse)
         status = await self._ask_all(listed.members)
         members = [self._member(each, status) for each in sorted(listed.members, key=lambda each: each.name)]
-        archives = archives_in(self._metrics)
+        archives = archives_in(self._metrics) if visitor.is_root else []
         found = notices(
             [each.labels for each in self._metrics.of("etcd_debugging_server_alarms")],
             members,
             disk_full=self._metrics.total("actcd_disk_refuses_growth") > 0,
             archives=archives,
-            failing=self._failing,
+            failing=self._failing if visitor.is_root else (),
+            failed=self._failed,
             follows_list=bool(self._metrics.of("actcd_cluster_waiting")),
         )
         return {
             "member": self._node.member_name,
+            "member_id": str(self._node.member_id),
             "release": f"{VERSION} ({COMMIT})",
             "revision": str(status.header.revision),
             "members": members,
             "list": self._list(),
             "notices": [each._asdict() for each in found],
-            "archives": [each._asdict() for each in archives],
+            "archives": [{**each._asdict(), "is_lag_known": each.is_lag_known} for each in archives],
             "points": self._history.since(since),
             "slow": [
                 {**each._asdict(), "waited_for": self._history.cause(each.ended_s, each.took_s)}
-                for each in reversed(self._slow)
+                for each in reversed(self._slow if visitor.is_root else ())
             ],
         }
 

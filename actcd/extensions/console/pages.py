@@ -1,4 +1,4 @@
-"""The data of pages that need more than one call of etcd's API: actors, leases, archived and live changes."""
+"""The data of pages that need more than one call of etcd's API: actors, archived and live changes."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from functools import cache
 from inspect import cleandoc
 from pathlib import Path
 from threading import Thread
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from actcd.core.watch_position import WatchPosition
 from actcd.extension import (
@@ -18,7 +18,8 @@ from actcd.extension import (
 )
 from actcd.extensions.console.access import Denied
 from actcd.extensions.console.archived_history import ArchivedHistory, read_history
-from actcd.extensions.console.pending import STATUSES, PendingRequests, Timeout, Visitor, binary, reply_to, whole
+from actcd.extensions.console.pending import PendingRequests, Timeout, Visitor, binary, reply_to, whole
+from actcd.extensions.console.refusals import refusal
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.paths import PATHS
 
@@ -35,10 +36,8 @@ TAIL_S: Final = 20.0
 ARCHIVE_TOKENS: Final = (-1, -2)
 """One for each concurrent read of the archive.  The node's tokens are positive."""
 
-LEASES_MAX: Final = 100
-KEYS_MAX: Final = 10
 VALUE_BYTES_MAX: Final = 400
-"""Limits of lists and values in a response: leases, keys of a lease, bytes of a changed value."""
+"""Bytes of each value in a list of live changes."""
 
 ROOT: Final = Path(__file__).parents[2]
 """Directory of the package actcd."""
@@ -64,35 +63,12 @@ class Pages:
         self._overview = overview
         self._tell = tell
 
-    async def actors(self, _visitor: Visitor, _question: Question) -> Answer:
+    async def actors(self, visitor: Visitor, _question: Question) -> Answer:
         """Return the statistics of actors and extensions.  Counts are totals."""
+        visitor.check_root()  # an extension's last error may quote any key
         found = cast("Actors", await reply_to(self._pending.ask(self._node.actors)))
         actors = [{**each._asdict(), "text": described(each.module, each.name)} for each in found.actors]
         return {"actors": actors, "extensions": found.extensions}
-
-    async def leases(self, visitor: Visitor, _question: Question) -> Answer:
-        """Return the leases that expire first, with some of their keys if the user can read those."""
-        caller = visitor.caller
-        found = await self._pending.call(PATHS["LeaseLeases"], pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse, caller)
-        leases: list[dict[str, Any]] = []
-        for lease in found.leases[:LEASES_MAX]:
-            request = pb.LeaseTimeToLiveRequest(ID=lease.ID, keys=True)
-            try:
-                left = await self._pending.call(PATHS["LeaseTimeToLive"], request, pb.LeaseTimeToLiveResponse, caller)
-            except Denied:  # the user cannot read their keys
-                continue
-            if left.TTL > 0:
-                keys = [b64encode(key).decode() for key in left.keys[:KEYS_MAX]]
-                leases.append(
-                    {
-                        "id": str(lease.ID),
-                        "ttl": left.TTL,
-                        "granted_ttl": left.grantedTTL,
-                        "keys": keys,
-                        "key_count": len(left.keys),
-                    }
-                )
-        return {"count": len(found.leases), "leases": sorted(leases, key=lambda each: each["ttl"])}
 
     async def archives(self, _visitor: Visitor, _question: Question) -> Answer:
         """Return the number of archives that this member is configured to write."""
@@ -151,6 +127,7 @@ class Pages:
                             "key": b64encode(event.kv.key).decode(),
                             "value": b64encode(event.kv.value[:VALUE_BYTES_MAX]).decode(),
                             "revision": str(event.kv.mod_revision),
+                            "is_new": event.kv.version == 1,
                         }
                         for event in response.events
                     ]
@@ -160,7 +137,7 @@ class Pages:
                 case StreamEnded(status=status, compact_revision=compacted):
                     if compacted:
                         return {"events": [], "revision": str(compacted), "compacted": True}
-                    raise Denied(STATUSES.get(status.code, 503), status.message)
+                    raise refusal(status)
                 case _:
                     self._node.close(token)
                     return {"events": [], "revision": str(position.next_revision)}

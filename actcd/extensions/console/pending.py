@@ -4,39 +4,28 @@ from __future__ import annotations
 
 from base64 import b64decode
 from types import coroutine
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from actcd.extension import (
     OK,
     Caller,
     CallResult,
-    Code,
     PageRequest,
     TooManyRequests,
 )
-from actcd.extensions.console.access import Denied
+from actcd.extensions.console.access import NOT_PERMITTED, Denied
+from actcd.extensions.console.refusals import refusal
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Generator, Mapping
 
     from google.protobuf.message import Message
 
+    from actcd.core.auth.permissions import KeyRanges
     from actcd.extension import NodeApi
 
     Answer = Mapping[str, object]
     Question = dict[str, Any]
-
-
-STATUSES: Final = {
-    Code.INVALID_ARGUMENT: 400,
-    Code.OUT_OF_RANGE: 400,
-    Code.FAILED_PRECONDITION: 400,
-    Code.UNAUTHENTICATED: 401,
-    Code.PERMISSION_DENIED: 403,
-    Code.NOT_FOUND: 404,
-    Code.RESOURCE_EXHAUSTED: 429,
-}
-"""HTTP statuses by gRPC code.  All other codes become 503."""
 
 
 class Visitor(NamedTuple):
@@ -44,6 +33,20 @@ class Visitor(NamedTuple):
 
     asked: PageRequest
     caller: Caller
+
+    @property
+    def is_root(self) -> bool:
+        """Whether the visitor may do everything, as everybody may while authentication is off."""
+        return not self.asked.rules.enabled or self.asked.rules.is_root(self.caller.identity)
+
+    def check_root(self) -> None:
+        """Raise Denied unless the visitor is root."""
+        if not self.is_root:
+            raise Denied(403, NOT_PERMITTED)
+
+    def permitted(self, access: int) -> KeyRanges:
+        """Return the keys that the visitor may READ or WRITE."""
+        return self.asked.rules.permitted(self.caller.identity, access)
 
 
 class Timeout(NamedTuple):
@@ -100,7 +103,7 @@ class PendingRequests:
         token = self.ask(lambda: self._node.call(path, request, response, caller=caller))
         result = cast("CallResult", await reply_to(token))
         if result.status != OK:
-            raise Denied(STATUSES.get(result.status.code, 503), result.status.message)
+            raise refusal(result.status)
         return cast("R", result.response)
 
     def ask(self, ask: Callable[[], int]) -> int:
@@ -111,4 +114,4 @@ class PendingRequests:
         try:
             return ask()
         except TooManyRequests as error:
-            raise Denied(429, str(error)) from error
+            raise Denied(429, "The console is busy. Please try again.") from error

@@ -5,9 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from actcd.extension import StreamEnded, StreamMessage
-from actcd.extensions.console.access import Denied
 from actcd.extensions.console.calls import as_json, filled
-from actcd.extensions.console.pending import STATUSES, reply_to
+from actcd.extensions.console.pending import reply_to
+from actcd.extensions.console.refusals import refusal
+from actcd.proto.paths import PATHS
+from actcd.proto.rpc_pb2 import StatusRequest, StatusResponse
 from actcd.proto.usage_pb2 import DiskUsageRequest, DiskUsageResponse, TopRequest, TopResponse
 from actcd.services.rpc.usage import DISK_USAGE, TOP
 
@@ -28,7 +30,13 @@ async def space(node: NodeApi, pending: PendingRequests, visitor: Visitor, quest
                 node.close(token)
                 return as_json(response)
             case StreamEnded(status=status):
-                raise Denied(STATUSES.get(status.code, 503), status.message)
+                raise refusal(status)
+
+
+async def quota(pending: PendingRequests, visitor: Visitor, _question: Question) -> Answer:
+    """Return the size of the store and its quota, which is negative if there is none."""
+    status = await pending.call(PATHS["Status"], StatusRequest(), StatusResponse, visitor.caller)
+    return {"size_bytes": status.dbSize, "quota_bytes": status.dbSizeQuota}
 
 
 async def load(pending: PendingRequests, visitor: Visitor, _question: Question) -> Answer:

@@ -30,6 +30,9 @@ MALFORMED: dict[str, list[dict[str, Any]]] = {
     "KV/Range": [{"limit": 1e400}, {"limit": "\ud800"}, {"limit": {}}, {"limit": "9" * 30}],
     "KV/Txn": [{"success": [{"request_put": {"key": "YQ=="}}]}],
     "KV/Compact": [{"revision": "1"}],
+    "leases": [{"start": -1}, {"start": "x"}],
+    "lease": [{}, {"id": "x"}, {"id": "9" * 19}, {"id": []}, {"id": "\ud800"}, {"id": "1", "start": None}],
+    "revoke": [{"id": "1"}],
     "nothing": [{}],
 }
 

@@ -46,8 +46,9 @@ function place(element, plan) {
 
 export default {
   title: "Actors",
+  needsRoot: true,
 
-  open(main, { every }) {
+  open(main, { every, signal }) {
     const arrows = svg("svg", { class: "arrows", "aria-hidden": "true" });
     const columns = COLUMNS.map(() => h("div", { class: "column" }));
     const plan = h("div", { class: "plan" }, arrows, columns);
@@ -134,7 +135,7 @@ export default {
             tells.map(({ to, kind, rate }) => [label(to), h("code", {}, kind), `${count(rate)}/s`]))));
     }
 
-    const stop = every(1500, "actors", () => ({}), (answer) => {
+    every(1500, "actors", () => ({}), (answer) => {
       before = now;
       now = { at: performance.now(), actors: together(answer.actors), flows: flows(answer.actors) };
       draw();
@@ -142,10 +143,6 @@ export default {
         answer.extensions.map((each) => [
           h("span", { title: each.actor }, each.name), each.failing ? `failing (${each.state})` : each.state, whole(each.restarts + 1), each.last_error || "–", whole(each.mailbox_depth)])));
     });
-    addEventListener("resize", draw);
-    return () => {
-      stop();
-      removeEventListener("resize", draw);
-    };
+    addEventListener("resize", draw, { signal });
   },
 };

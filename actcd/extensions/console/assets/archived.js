@@ -1,8 +1,7 @@
 // The history of a key in the member's archive, including deletions and compacted revisions.
 
-import { ask } from "./api.js";
 import { h, whole } from "./dom.js";
-import { read } from "./values.js";
+import { recognize } from "./values.js";
 
 /** A section that offers the archived changes of key, newest first. It stays empty if the member has no archive. */
 export function archived(page, key) {
@@ -11,12 +10,12 @@ export function archived(page, key) {
   function offer(label, before) {
     const button = h("button", { onclick: () => page.attempt(async () => {
       button.disabled = true;
-      const { changes, more, earlier } = await ask("archived", { key: btoa(key), before }).finally(() => { button.disabled = false; });
+      const { changes, more, earlier } = await page.ask("archived", { key: btoa(key), before }).finally(() => { button.disabled = false; });
       button.remove();
       for (const { type, revision, time, value } of changes) {
         section.append(h("h3", {}, `${type === "DELETE" ? "Deleted" : "Put"} at revision ${whole(revision)}`,
           time && h("span", { class: "quiet" }, `, ${new Date(time).toLocaleString()}`)));
-        if (type === "PUT") section.append(h("pre", { tabindex: 0 }, read(atob(value)).text));
+        if (type === "PUT") section.append(h("pre", { tabindex: 0 }, recognize(atob(value)).text));
       }
       if (!changes.length) section.append(h("p", { class: "quiet" }, "The archive has no changes of this key."));
       if (more) offer("Show older changes", changes.at(-1).revision);
@@ -25,6 +24,6 @@ export function archived(page, key) {
     section.append(h("p", {}, button));
   }
 
-  ask("archives", {}).then(({ count }) => count && offer("History in the archive", "0"), () => {});
+  page.ask("archives", {}).then(({ count }) => count && offer("History in the archive", "0"), () => {});
   return section;
 }

@@ -6,9 +6,6 @@ export function after(prefix) {
   return kept ? kept.slice(0, -1) + String.fromCharCode(kept.charCodeAt(kept.length - 1) + 1) : "\0";
 }
 
-/** key and range_end of all keys that begin with prefix, in base64 as in the API. */
-export const below = (prefix) => ({ key: btoa(prefix || "\0"), range_end: btoa(after(prefix)) });
-
 export const fromText = (text) => Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join("");
 export const toBytes = (binary) => Uint8Array.from(binary, (character) => character.charCodeAt(0));
 
@@ -55,5 +52,5 @@ export function dump(binary, most = 4096) {
     const part = binary.slice(at, at + 16);
     lines.push(`${at.toString(16).padStart(6, "0")}  ${Array.from(part, hex).join(" ").padEnd(47)}  ${part.replace(/[^ -~]/g, "·")}`);
   }
-  return lines.join("\n") + (binary.length > most ? `\n… ${binary.length - most} more bytes` : "");
+  return lines.join("\n") + (binary.length > most ? `\n… the first ${most} of ${binary.length} bytes` : "");
 }

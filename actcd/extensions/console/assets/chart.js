@@ -9,9 +9,8 @@ const HEIGHT = 100;
 /** Height of value as a fraction of the chart. On a logarithmic scale (powers), the bottom is a thousandth of limit. */
 const height = (value, limit, powers) => (powers ? Math.max(0, 1 + Math.log10(Math.max(value, 1e-9) / limit) / 3) : value / limit);
 
-/** Rounds value up to 1, 2, 2.5, 5, 10, 20, ..., or to a power of two for bytes. */
-function ceiling(value, binary) {
-  if (binary) return 2 ** Math.ceil(Math.log2(Math.max(value, 1024)));
+/** Rounds value up to 1, 2, 2.5, 5, 10, 20, ... */
+function ceiling(value) {
   const power = 10 ** Math.floor(Math.log10(value || 1));
   return power * [1, 2, 2.5, 5, 10].find((factor) => factor * power >= value * 0.999);
 }
@@ -20,7 +19,7 @@ function ceiling(value, binary) {
  * A chart of series {name, of}, where of(point) is a number or null and point[0] its time.
  * Returns the element, and draw(points, now), which updates it.
  */
-export function chart(title, series, show, { least = 0, binary = false, powers = false } = {}) {
+export function chart(title, series, show, { least = 0, powers = false } = {}) {
   const lines = series.map((_, number) => svg("path", { class: `line line${number}` }));
   const mark = svg("path", { class: "mark" });
   const values = series.map(() => h("b"));
@@ -77,7 +76,7 @@ export function chart(title, series, show, { least = 0, binary = false, powers =
   function draw(newPoints, newNow) {
     [points, now] = [newPoints, newNow];
     const highest = Math.max(least, ...points.flatMap((point) => series.map(({ of }) => of(point) ?? 0)));
-    const limit = powers ? 10 ** Math.ceil(Math.log10(highest || 1)) : ceiling(highest * (binary ? 1 : 1.15), binary);
+    const limit = powers ? 10 ** Math.ceil(Math.log10(highest || 1)) : ceiling(highest * 1.15);
     marks.forEach((share, number) => { labels[number].textContent = show(limit * share); });
     span = Number(Object.keys(SPANS_S).find((each) => now - (points[0]?.[0] ?? now) <= each * 1.5) ?? 600);
     ago.textContent = `${SPANS_S[span]} ago`;

@@ -2,23 +2,25 @@
 
 import access from "./access.js";
 import { ask, followSilence } from "./api.js";
-import { h } from "./dom.js";
+import { closeDialogs, forgetOutcomes } from "./dialog.js";
+import { fill, h } from "./dom.js";
 import actors from "./actors.js";
 import keys from "./keys.js";
 import leases from "./leases.js";
 import load from "./load.js";
 import overview from "./overview.js";
+import { permissions } from "./permissions.js";
 import space from "./space.js";
 
 const PAGES = { overview, load, actors, keys, space, leases, access };
 
 const main = document.getElementById("main");
+const navigation = document.querySelector("header nav");
 const visitor = document.getElementById("visitor");
 const said = document.getElementById("said");
-let session = {};
-let close = () => {};
-/** Lets the open page show another address by itself. Returns whether it does. */
-let stays = () => false;
+let session = null;
+/** The open page: {gone, stays, refreshers}. gone ends it, stays lets it show another address by itself, refreshers update it. */
+let shown = null;
 
 /** Show an error; an empty text removes it. */
 function say(text) {
@@ -41,47 +43,55 @@ async function attempt(action) {
 }
 
 /**
- * Send a request regularly while the page is visible, and show each response. Returns a function that stops it.
+ * Send a request regularly while the page is visible, and at once after a refresh, and show each response.
  * A response removes the error that is shown, unless the request is only a side request of its page.
+ * After a request that isCostly, the pause is at least four times its duration. onMissing takes errors with status 404.
  */
-function every(pause, name, question, show, { aside = false } = {}) {
-  const gone = new AbortController();
+function every({ gone, refreshers }, pause, name, question, show, { aside = false, isCostly = false, onMissing } = {}) {
   let timer = 0;
-  async function pollOnce() {
+  let polls = 0;
+  async function poll() {
+    clearTimeout(timer);
+    const number = ++polls;
+    const isLatest = () => number === polls && !gone.signal.aborted;
+    const began = performance.now();
     let wait = pause;
     if (!document.hidden) {
       try {
-        show(await ask(name, question(), gone.signal));
+        const answer = await ask(name, question(), gone.signal);
+        if (!isLatest()) return;
+        show(answer);
         if (!aside) say("");
+        if (isCostly) wait = Math.max(pause, 4 * (performance.now() - began));
       } catch (error) {
-        fail(error);
+        if (isLatest()) (error.status === 404 && onMissing ? onMissing : fail)(error);
         wait = Math.max(pause, 1000);
       }
     }
-    if (!gone.signal.aborted) timer = setTimeout(pollOnce, wait);
+    if (isLatest()) timer = setTimeout(poll, wait);
   }
-  pollOnce();
-  return () => {
-    gone.abort();
-    clearTimeout(timer);
-  };
+  if (!aside) refreshers.push(poll);
+  gone.signal.addEventListener("abort", () => clearTimeout(timer));
+  poll();
 }
 
 /** For a page that needs a leader: show a notice while there is none, and open the page again when there is one. */
-function followLeader() {
+function followLeader(page) {
   const notice = h("article", { class: "notice", role: "alert" }, h("h2", {}, "There is no leader"),
     h("p", {}, "This page stays empty or outdated until more than half of the members run and reach each other. The ",
       h("a", { href: "#overview" }, "overview"), " shows which ones do not respond."));
-  return every(2000, "leader", () => ({}), ({ known }) => {
+  page.every(2000, "leader", () => ({}), ({ known }) => {
     if (known && notice.isConnected) open();
     else if (!known && !notice.isConnected) main.querySelector("h1").after(notice);
   }, { aside: true });
 }
 
 function login() {
+  if (main.querySelector(".login")) return;
   close();
-  close = () => {};
-  stays = () => false;
+  session = null;
+  forgetOutcomes();
+  navigation.replaceChildren();
   visitor.replaceChildren();
   const name = h("input", { autocomplete: "username", required: true, id: "name" });
   const password = h("input", { type: "password", autocomplete: "current-password", required: true, id: "password" });
@@ -102,26 +112,60 @@ function login() {
   name.focus();
 }
 
-function open() {
-  close();
-  const [name, ...rest] = location.hash.slice(1).split("/");
-  const page = PAGES[name] ?? overview;
-  for (const link of document.querySelectorAll("header nav a")) {
-    if (link.textContent === page.title) link.setAttribute("aria-current", "page");
-    else link.removeAttribute("aria-current");
-  }
-  main.replaceChildren();
-  say("");
-  stays = () => false;
-  const onAddress = (follow) => { stays = ([next, ...parts]) => next === name && follow(parts); };
-  const stops = [page.open(main, { attempt, every, onAddress, reload: open, rest, session }), ...(page.needsLeader ? [followLeader()] : [])];
-  close = () => stops.forEach((stop) => stop());
+/** End the open page with its requests and dialogs. */
+function close() {
+  shown?.gone.abort();
+  shown = null;
+  closeDialogs();
 }
 
-/** Load the session, and open the page. */
+const parts = () => location.hash.slice(1).split("/");
+const isOffered = (page) => session.is_root || !page.needsRoot;
+
+/** Let the open page read its data again. It keeps its dialog, its search and its position. */
+function refresh() {
+  for (const refresher of shown?.refreshers ?? []) refresher();
+}
+
+/** Show an address. For the current one, which fires no event, that is its current state. */
+function go(address) {
+  if (address !== location.hash) location.hash = address;
+  else if (shown?.refreshers.length) {
+    say("");
+    refresh();
+  } else if (session) open();
+}
+
+function open() {
+  close();
+  const [name, ...rest] = parts();
+  const page = Object.hasOwn(PAGES, name) ? PAGES[name] : overview;
+  fill(navigation, Object.entries(PAGES).filter(([, each]) => isOffered(each)).map(([to, each]) =>
+    h("a", { href: `#${to}`, "aria-current": each === page && "page" }, each.title)));
+  main.replaceChildren();
+  say("");
+  const own = shown = { gone: new AbortController(), stays: () => false, refreshers: [] };
+  if (!isOffered(page)) return main.append(h("h1", {}, page.title), h("p", {}, "Only root can open this page."));
+  const { signal } = own.gone;
+  const context = {
+    attempt, go, refresh, rest, session, signal,
+    may: permissions(session),
+    /** Sends a request that ends with the page, so that its result or error does not appear on the next one. */
+    ask: (method, question, until = signal) => ask(method, question, until),
+    every: (...poll) => every(own, ...poll),
+    onAddress: (follow) => { own.stays = ([next, ...others]) => next === name && follow(others); },
+    onRefresh: (refresher) => own.refreshers.push(refresher),
+  };
+  page.open(main, context);
+  if (page.needsLeader) followLeader(context);
+}
+
+/** Load the session, and open the page unless it is open with the same user and permissions. */
 function begin() {
   return attempt(async () => {
-    session = await ask("session");
+    const found = await ask("session");
+    if (JSON.stringify(found) === JSON.stringify(session)) return;
+    session = found;
     document.title = `${session.member} – actcd`;
     document.getElementById("member").textContent = session.member;
     const logout = h("button", { onclick: () => attempt(async () => { await ask("logout"); login(); }) }, "Log out");
@@ -130,8 +174,19 @@ function begin() {
   });
 }
 
-document.querySelector("header nav").append(...Object.entries(PAGES).map(([name, { title }]) => h("a", { href: `#${name}` }, title)));
-addEventListener("hashchange", () => (stays(location.hash.slice(1).split("/")) ? say("") : open()));
+addEventListener("hashchange", () => {
+  closeDialogs();
+  if (shown?.stays(parts())) say("");
+  else if (session) open();
+  begin(); // the user's roles may have changed
+});
+addEventListener("click", (event) => {
+  const address = event.target.closest("a:not(.skip)")?.getAttribute("href");
+  if (address === location.hash && !event.ctrlKey && !event.metaKey && !event.shiftKey) {
+    event.preventDefault();
+    go(address);
+  }
+});
 document.querySelector(".skip").addEventListener("click", (event) => {
   event.preventDefault(); // the address names the page
   main.focus();

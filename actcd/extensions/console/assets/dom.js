@@ -36,15 +36,18 @@ function rounded(value) {
   return value >= 100 ? value.toFixed(0) : value >= 10 ? value.toFixed(1).replace(/\.0$/, "") : String(+value.toFixed(2));
 }
 
-function scaled(value, step, units) {
+function scaled(value, units) {
   let unit = 0;
-  while (value >= step && unit < units.length - 1) [value, unit] = [value / step, unit + 1];
+  while (value >= 999.5 && unit < units.length - 1) [value, unit] = [value / 1000, unit + 1];
   return rounded(value) + units[unit];
 }
 
-export const count = (value) => scaled(value, 1000, ["", "k", "M", "G"]);
-export const bytes = (value) => scaled(Number(value), 1024, [" B", " KiB", " MiB", " GiB", " TiB"]);
+export const count = (value) => scaled(value, ["", "k", "M", "G"]);
+export const bytes = (value) => scaled(Number(value), [" B", " kB", " MB", " GB", " TB"]); // as the commands print sizes
 export const whole = (value) => Number(value).toLocaleString("en").replaceAll(",", "\u202f");
+
+/** A number with its noun, which is given in the singular. */
+export const counted = (value, noun) => `${whole(value)} ${noun}${Number(value) === 1 ? "" : "s"}`;
 
 export function seconds(value) {
   if (value == null) return "–";
@@ -58,4 +61,22 @@ export function table(headings, rows, attributes = {}) {
     h("thead", {}, h("tr", {}, headings.map((text) => h("th", { scope: "col" }, text)))),
     h("tbody", {}, rows.map((cells) =>
       h("tr", {}, cells.map((cell, column) => h("td", { "data-heading": headings[column] }, cell))))));
+}
+
+/**
+ * Returns a function like table, which shows only the first rows of a longer table, with a button for all of them.
+ * It remembers that choice by the first heading, because pages replace their tables with each response.
+ */
+export function shortTables(most) {
+  const opened = new Set();
+  return function shortTable(headings, rows, attributes) {
+    const isCut = rows.length > most && !opened.has(headings[0]);
+    function open() {
+      opened.add(headings[0]);
+      element.replaceWith(shortTable(headings, rows, attributes));
+    }
+    const element = h("div", {}, table(headings, isCut ? rows.slice(0, most) : rows, attributes),
+      isCut && h("p", { class: "quiet" }, `${most} of ${whole(rows.length)} rows `, h("button", { onclick: open }, "Show all")));
+    return element;
+  };
 }

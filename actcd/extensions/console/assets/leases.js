@@ -1,12 +1,66 @@
-// Leases with their keys, ordered by the time left.
+// Leases, ordered by the time left, and one lease with all its keys.
 
-import { name, quote } from "./binary.js";
+import { hexadecimal, keysAddress, leaseAddress } from "./addresses.js";
+import { name } from "./binary.js";
 import { changing } from "./changes.js";
-import { fill, h, table, whole } from "./dom.js";
+import { counted, fill, h, table, whole } from "./dom.js";
+import { leaseKeys } from "./lease_keys.js";
+
+/** PAGE_SIZE of leases.py. */
+const ROWS = 100;
+const PAUSE_MS = 2000;
+const OTHER_KEYS = "keys that you cannot read";
 
 function left(seconds) {
   const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];
   return hours ? `${hours} h ${minutes} min` : minutes ? `${minutes} min ${seconds % 60} s` : `${seconds} s`;
+}
+
+const keyLink = (key) => h("a", { href: keysAddress("", key) }, name(key));
+const revokeButton = (page, lease) => lease.may_revoke && h("button", { onclick: () => changing.revoke(page, lease.id) }, "Revoke");
+
+function row(page, lease) {
+  const rest = lease.key_count - lease.keys.length;
+  return [
+    h("a", { href: leaseAddress(lease.id) }, h("code", {}, hexadecimal(lease.id))),
+    h("span", { class: "time" }, left(lease.ttl), " ", h("meter", { min: 0, max: lease.granted_ttl, value: lease.ttl, "aria-hidden": "true" })),
+    h("span", { class: "time" }, left(lease.granted_ttl)),
+    lease.key_count ? h("ul", {}, lease.keys.map((key) => h("li", {}, keyLink(atob(key)))),
+      rest > 0 && h("li", {}, h("a", { href: leaseAddress(lease.id) }, `and ${whole(rest)} more`)),
+      lease.has_other_keys && h("li", { class: "quiet" }, `and ${OTHER_KEYS}`)) : "–",
+    revokeButton(page, lease),
+  ];
+}
+
+function showAll(main, page) {
+  const shown = h("div");
+  main.append(h("h1", {}, "Leases"), shown);
+  let wanted = 0;
+  const turn = (label, start, isPossible) => h("button", { disabled: !isPossible, onclick: () => { wanted = start; page.refresh(); } }, label);
+  page.every(PAUSE_MS, "leases", () => ({ start: String(wanted) }), ({ count, start, leases }) => {
+    const whose = page.session.is_root ? "" : " with keys that you can read";
+    if (!count) return fill(shown, h("p", { class: "quiet" }, `There are no leases${whose}.`));
+    const part = count > ROWS ? `${whole(start + 1)} to ${whole(Math.min(start + ROWS, count))} of ` : "";
+    fill(shown, h("p", { class: "tools" }, h("span", { class: "quiet" }, `${part}${counted(count, "lease")}${whose}, by the time left`),
+      count > ROWS && [turn("Previous", start - ROWS, start > 0), turn("Next", start + ROWS, start + ROWS < count)]),
+    table(["Lease", "Time left", "TTL", "Keys", ""], leases.map((lease) => row(page, lease)), { class: "leases" }));
+  }, { isCostly: true });
+}
+
+function showOne(main, page, id) {
+  const [state, keys] = [h("p"), h("div")];
+  main.append(h("h1", {}, h("a", { href: "#leases" }, "Leases"), " › ", hexadecimal(id)), state, keys);
+  let digest = "";
+  page.every(PAUSE_MS, "lease", () => ({ id }), (lease) => {
+    fill(state, `${left(lease.ttl)} of ${left(lease.granted_ttl)} left. It has ${counted(lease.key_count, "key")}`,
+      lease.has_other_keys && `, and ${OTHER_KEYS}`, ". ", revokeButton(page, lease));
+    if (digest !== lease.digest) fill(keys, leaseKeys(page, lease, keyLink));
+    digest = lease.digest;
+  }, { isCostly: true, onMissing({ message }) {
+    digest = "";
+    fill(state, message);
+    fill(keys);
+  } });
 }
 
 export default {
@@ -14,19 +68,8 @@ export default {
   needsLeader: true,
 
   open(main, page) {
-    const total = h("p", { class: "quiet" });
-    const shown = h("div");
-    main.append(h("h1", {}, "Leases"), total, shown);
-    return page.every(2000, "leases", () => ({}), ({ count, leases }) => {
-      total.textContent = count > leases.length ? `The ${leases.length} of ${whole(count)} leases that expire first` : count ? "" : "There are no leases.";
-      fill(shown, count ? table(["Lease", "Time left", "TTL", "Keys", ""], leases.map((lease) => [
-        h("code", {}, BigInt(lease.id).toString(16)),
-        h("span", {}, left(lease.ttl), " ", h("meter", { min: 0, max: lease.granted_ttl, value: lease.ttl, "aria-hidden": "true" })),
-        left(lease.granted_ttl),
-        h("span", {}, lease.keys.map((key) => h("a", { class: "attached", href: `#keys//${quote(atob(key))}/` }, name(atob(key)))),
-          lease.key_count > lease.keys.length && `and ${whole(lease.key_count - lease.keys.length)} more`, !lease.key_count && "–"),
-        page.session.changes ? h("button", { onclick: () => changing.revoke(page, lease.id, lease.key_count) }, "Revoke") : "",
-      ])) : "");
-    });
+    const [id = ""] = page.rest;
+    if (/^-?\d{1,19}$/.test(id)) showOne(main, page, id);
+    else showAll(main, page);
   },
 };

@@ -1,7 +1,7 @@
 // The load of this member by user, address, method and prefix; written keys, watchers and limits.
 
 import { name, visible } from "./binary.js";
-import { bytes, count, fill, h, seconds, table, whole } from "./dom.js";
+import { bytes, count, fill, h, seconds, shortTables, whole } from "./dom.js";
 
 const ROWS = 8;
 const TABLES = {
@@ -12,9 +12,9 @@ const ORDERS = { CPU: (row) => row.processor, Requests: (row) => row.requests, B
 
 const quiet = (text) => h("span", { class: "quiet" }, text);
 const part = (ratio) => h("span", {}, `${Math.round(100 * ratio)} % `, h("meter", { value: ratio, "aria-hidden": "true" }));
-const section = (headings, rows) => rows.length > 0 && table(headings, rows.slice(0, ROWS), { class: "figures" });
 
-function draw({ duration_s: duration, rows = [], watchers = [], limits = [] }, order) {
+function draw({ duration_s: duration, rows = [], watchers = [], limits = [] }, order, table) {
+  const section = (headings, rows) => rows.length > 0 && table(headings, rows, { class: "figures" });
   const rate = (value = 0) => Number(value) / duration;
   const all = rows.map((row) => ({
     table: row.table, name: name(atob(row.name ?? "")), user: visible(row.user ?? ""),
@@ -45,10 +45,12 @@ function draw({ duration_s: duration, rows = [], watchers = [], limits = [] }, o
 
 export default {
   title: "Load",
+  needsRoot: true,
 
   open(main, page) {
     const summary = h("span", { class: "quiet" });
     const shown = h("div", { class: "pair wide" });
+    const table = shortTables(ROWS);
     let latest = null;
     const order = h("select", { onchange: () => latest && show(latest) }, Object.keys(ORDERS).map((each) => h("option", {}, each)));
     const paused = h("input", { type: "checkbox" });
@@ -57,11 +59,11 @@ export default {
 
     function show(response) {
       latest = response;
-      const [text, tables] = draw(response, ORDERS[order.value]);
+      const [text, tables] = draw(response, ORDERS[order.value], table);
       summary.textContent = text;
       fill(shown, tables);
     }
 
-    return page.every(100, "load", () => ({}), (response) => paused.checked || show(response));
+    page.every(100, "load", () => ({}), (response) => paused.checked || show(response));
   },
 };

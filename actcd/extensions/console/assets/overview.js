@@ -1,15 +1,16 @@
 // The members, their problems, and charts of the last ten minutes.
 
+import { hexadecimal } from "./addresses.js";
 import { chart } from "./chart.js";
 import { changing } from "./changes.js";
-import { bytes, count, fill, h, seconds, table, whole } from "./dom.js";
+import { bytes, count, counted, fill, h, seconds, shortTables, table, whole } from "./dom.js";
 
 const HEADINGS = ["Member", "Role", "Term", "Index", "etcd version", "Size", "Round trip", "Disk sync, p99"];
 
 function row(member) {
   const { status } = member;
   return [
-    h("span", { title: member.id ? `${BigInt(member.id).toString(16)} ${member.urls.join(" ")}` : "" }, member.name),
+    h("span", { title: member.id ? `${hexadecimal(member.id)} ${member.urls.join(" ")}` : "" }, member.name),
     h("span", { class: `role ${member.role}` }, member.role),
     status.raftTerm ? whole(status.raftTerm) : "–",
     status.raftIndex ? whole(status.raftIndex) : "–",
@@ -26,9 +27,10 @@ function headline({ members, revision, member, release }) {
   return [who, h("span", { class: "quiet" }, ` revision ${whole(revision)} · ${member} runs actcd ${release}`)];
 }
 
-function archiveRow({ url, lag_s, lag_revisions, is_writer }) {
+function archiveRow({ url, lag_s, lag_revisions, is_writer, is_lag_known, failing_count }) {
+  if (!is_lag_known) return [url, failing_count ? h("span", { class: "refused" }, "not written") : "not reached yet", "unknown"];
   if (!is_writer && !lag_s) return [url, "written by another member", ""];
-  return [url, lag_s ? `${seconds(lag_s)} behind` : "up to date", lag_revisions ? `${whole(lag_revisions)} revisions` : ""];
+  return [url, lag_s ? `${seconds(lag_s)} behind` : "up to date", lag_revisions ? counted(lag_revisions, "revision") : ""];
 }
 
 /** Shows what *text* has between backticks as code. */
@@ -57,6 +59,15 @@ function health({ role, seat }) {
   return seat.healthy ? "yes" : h("span", { class: "refused" }, isShown ? "no" : `no, ${seat.role}`);
 }
 
+/** For a follower's console: only the leader can transfer the leadership. */
+function wayToLeader(leader, own) {
+  const url = leader.urls.find((each) => each.startsWith(`${location.protocol}//`)) ?? leader.urls.find((each) => /^https?:\/\//.test(each));
+  return h("p", { class: "quiet way" }, "Only the leader can hand over its role. ",
+    url ? ["Open ", h("a", { href: `${url.replace(/\/$/, "")}/console/` }, `the console of ${leader.name}`), ", or run "] : "Run ",
+    h("code", {}, `actcd move-leader ${own?.role === "follower" ? hexadecimal(own.id) : "MEMBER_ID"} --endpoints ${url ?? leader.urls[0] ?? "URL"}`),
+    own?.role === "follower" && ` to make ${own.name} the leader`, ".");
+}
+
 export default {
   title: "Overview",
 
@@ -66,12 +77,13 @@ export default {
       chart("Requests", [{ name: "reads", of: (point) => point[1] }, { name: "writes", of: (point) => point[2] }], rate, { least: 10 }),
       chart("Latency", [{ name: "median", of: (point) => point[4] }, { name: "p99", of: (point) => point[5] }], seconds, { least: 0.01, powers: true }),
       chart("Watchers", [{ name: "open", of: (point) => point[6] }], count, { least: 10 }),
-      chart("Store", [{ name: "files", of: (point) => point[7] }, { name: "data", of: (point) => point[8] }], bytes, { binary: true }),
+      chart("Store", [{ name: "files", of: (point) => point[7] }, { name: "data", of: (point) => point[8] }], bytes, { least: 1000 }),
     ];
     const title = h("h1", {}, "…");
     const notices = h("div", { class: "notices" });
     const members = h("div");
-    const archives = h("section");
+    const archives = h("section", { class: "archives" });
+    const slowTable = shortTables(20);
     const slow = h("section");
     const tools = h("p", { class: "tools" });
     main.append(title, notices, h("section", { class: "charts", "aria-label": "The last ten minutes of this member" },
@@ -79,11 +91,11 @@ export default {
 
     let points = [];
     let revision = "";
-    if (page.session.changes) {
+    if (page.may.maintain) {
       tools.append(h("button", { onclick: () => changing.compact(page, revision) }, "Compact history"),
         h("button", { onclick: () => changing.defragment(page, page.session.member) }, `Defragment ${page.session.member}`));
     }
-    return page.every(2000, "overview", () => ({ since: points.at(-1)?.[0] ?? 0 }), (answer) => {
+    page.every(2000, "overview", () => ({ since: points.at(-1)?.[0] ?? 0 }), (answer) => {
       const now = answer.points.at(-1)?.[0] ?? points.at(-1)?.[0] ?? 0;
       // After the member's clock was set back, the response contains points that are older than the known ones.
       const first = answer.points[0]?.[0] ?? Infinity;
@@ -92,21 +104,23 @@ export default {
       fill(title, headline(answer));
       revision = answer.revision;
       // Only the leader can transfer the leadership, and only to a reachable follower.
-      const leads = answer.members.some((member) => member.name === answer.member && member.role === "leader");
-      const offers = page.session.changes && leads && answer.members.length > 1;
+      const own = answer.members.find((member) => member.id === answer.member_id);
+      const leader = answer.members.find((member) => member.role === "leader");
+      const mayMove = page.may.maintain && leader !== undefined && answer.members.length > 1;
+      const offers = mayMove && leader === own;
       const headings = [...HEADINGS, ...(answer.list ? ["Keeps up"] : []), ...(offers ? [""] : [])];
       fill(members, answer.list && toleranceOf(answer.list), table(headings, machines(answer).map((member) => [
         ...row(member),
         ...(answer.list ? [health(member)] : []),
         ...(offers ? [member.role === "follower" ? h("button", { onclick: () => changing.lead(page, member) }, "Make leader") : ""] : []),
-      ])));
+      ])), mayMove && !offers && wayToLeader(leader, own));
       fill(archives, ...(answer.archives.length ? [h("h2", {}, "Archive"), table(["Place", "State", "Missing"], answer.archives.map(archiveRow))] : []));
-      fill(slow, h("h2", {}, "Slow requests"), answer.slow.length
-        ? table(["Ended", "Request", "Took", "Waited for", "Client"], answer.slow.slice(0, 20).map((each) => [
+      fill(slow, page.session.is_root && [h("h2", {}, "Slow requests"), answer.slow.length
+        ? slowTable(["Ended", "Request", "Took", "Waited for", "Client"], answer.slow.map((each) => [
           new Date(each.ended_s * 1000).toLocaleTimeString(), each.method.split(".").at(-1), seconds(each.took_s), each.waited_for || "unknown", each.peer]))
-        : h("p", { class: "quiet" }, "None recently."));
+        : h("p", { class: "quiet" }, "None recently.")]);
       fill(notices, ...answer.notices.map((notice) => h("article", { class: notice.is_severe ? "notice" : "notice warning" },
-        h("h2", {}, notice.title), h("p", {}, notice.text), page.session.changes && notice.alarm
+        h("h2", {}, notice.title), h("p", {}, notice.text), page.may.maintain && notice.alarm
           && h("button", { onclick: () => changing.disarm(page, notice.alarm, notice.title) }, "Disarm"))));
     });
   },

@@ -1,13 +1,17 @@
 // The space of the store by prefix, as a tree map. A click enters a prefix.
 
-import { ask } from "./api.js";
-import { fromText, name, quote, unquote } from "./binary.js";
-import { bytes, fill, h, table, whole } from "./dom.js";
+import { keysAddress } from "./addresses.js";
+import { after, fromText, name, quote, unquote } from "./binary.js";
+import { bytes, counted, fill, h, shortTables, whole } from "./dom.js";
+import { ofPrefix } from "./permissions.js";
 import { tiles } from "./treemap.js";
 
 const HEAD_PX = 24;
 const SIDE_PX_MIN = 5;
 const ROWS = 20;
+/** The most prefixes and keys that the member reports. */
+const PREFIXES = 1000;
+const KEYS = 100;
 
 const link = (prefix) => `#space/${quote(prefix)}`;
 
@@ -40,7 +44,7 @@ function draw(parent, left, top, width, height) {
     const each = entries[number];
     if (Math.min(place.width, place.height) < SIDE_PX_MIN) return null;
     const isOpen = each.below.length > 0 && place.width > 3 * HEAD_PX && place.height > 2.5 * HEAD_PX;
-    const title = `${each.key === null ? label(each, parent) : name(each.key)}\n${whole(each.keys)} keys, ${bytes(each.live)} live, ${bytes(each.history)} of history`;
+    const title = `${each.key === null ? label(each, parent) : name(each.key)}\n${counted(each.keys, "key")}, ${bytes(each.live)} live, ${bytes(each.history)} of history`;
     const hasText = place.width > 2 * HEAD_PX && place.height > HEAD_PX;
     const tile = h(each.key === null ? "div" : "a", { class: isOpen ? "tile open" : "tile", href: each.key !== null && link(each.key), title },
       hasText && [h("b", {}, label(each, parent)), " ", place.height > 1.6 * HEAD_PX && h("span", {}, bytes(each.size))]);
@@ -57,16 +61,23 @@ function trail(prefix) {
   return h("span", { class: "trail" }, prefix ? h("a", { href: link("") }, "Space") : "Space", levels);
 }
 
+function quotaOf({ size_bytes: size, quota_bytes: quota }) {
+  if (quota <= 0) return `The whole store has ${bytes(size)}, and no quota.`;
+  return [`The whole store uses ${bytes(size)} of its quota of ${bytes(quota)} (${Math.floor(100 * size / quota)} %) `,
+    h("meter", { max: quota, value: size, high: 0.75 * quota, optimum: 0, "aria-hidden": "true" })];
+}
+
 export default {
   title: "Space",
 
   open(main, page) {
     const prefix = unquote(page.rest[0] ?? "");
-    const gone = new AbortController();
+    const quota = h("p", { class: "quota" });
+    const table = shortTables(ROWS);
     const summary = h("p", { class: "quiet" }, "Counting…");
     const map = h("div", { class: "map", hidden: true });
     const tables = h("div", { class: "pair" });
-    main.append(h("h1", {}, trail(prefix)), summary, map, tables);
+    main.append(h("h1", {}, trail(prefix)), quota, summary, map, tables);
     let root = null;
     const resized = new ResizeObserver(() => root && fill(map, draw(root, 0, 0, map.clientWidth, map.clientHeight)));
     resized.observe(map);
@@ -75,14 +86,15 @@ export default {
       root = tree(response);
       map.hidden = !root.size;
       if (!root.size) return fill(summary, "There are no keys.");
-      fill(summary, `${whole(root.keys)} keys `, h("span", { class: "swatch" }), `${bytes(root.live)} live `,
+      fill(summary, `${counted(root.keys, "key")} `, h("span", { class: "swatch" }), `${bytes(root.live)} live `,
         h("span", { class: "swatch history" }), `${bytes(root.history)} of history, which a compaction removes`);
       fill(tables,
-        table(["Prefix", "Keys", "Live", "History"], root.below.slice(0, ROWS).map((each) => [
+        h("div", {}, table(["Prefix", "Keys", "Live", "History"], root.below.map((each) => [
           each.key === null ? label(each, root) : h("a", { href: link(each.key) }, name(each.key)), whole(each.keys), bytes(each.live), bytes(each.history),
-        ]), { class: "figures" }),
-        table(["Largest keys", "Live", "History"], response.keys.map(entry).map((each) => [
-          h("a", { href: `#keys//${quote(each.key)}/` }, name(each.key)), each.keys ? bytes(each.live) : "deleted", bytes(each.history),
+        ]), { class: "figures" }), response.prefixes?.length === PREFIXES && h("p", { class: "quiet" },
+          `Only the ${whole(PREFIXES)} largest prefixes of two levels are counted separately. The rest is in “other keys”.`)),
+        table(["Largest keys", "Live", "History"], (response.keys ?? []).map(entry).map((each) => [
+          h("a", { href: keysAddress("", each.key) }, name(each.key)), each.keys ? bytes(each.live) : "deleted", bytes(each.history),
         ]), { class: "figures" }));
     }
 
@@ -93,22 +105,21 @@ export default {
         event.preventDefault();
         location.hash = link(fromText(input.value));
       };
-      fill(summary, "You cannot read all keys here. Enter a prefix that you can read.");
+      const own = page.may.readable.filter(([start, end]) => end === after(start));
+      fill(summary, "You cannot read all keys here. Choose a prefix that you can read: ", own.map(([start]) => [h("a", { href: link(start) }, name(start)), " "]));
       fill(tables, h("form", { class: "tools", onsubmit: enter }, input, h("button", {}, "Count")));
     }
 
+    page.attempt(async () => fill(quota, quotaOf(await page.ask("quota"))));
+    page.signal.addEventListener("abort", () => resized.disconnect());
+    if (!page.may.read(ofPrefix(prefix))) return denied();
     page.attempt(async () => {
       try {
-        show(await ask("space", { prefix: btoa(prefix), depth: 2, prefixes_max: 400, keys_max: 10 }, gone.signal));
+        show(await page.ask("space", { prefix: btoa(prefix), depth: 2, prefixes_max: PREFIXES, keys_max: KEYS }));
       } catch (error) {
-        if (error.status === 403) return denied();
         fill(summary);
         throw error;
       }
     });
-    return () => {
-      gone.abort();
-      resized.disconnect();
-    };
   },
 };

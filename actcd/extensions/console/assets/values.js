@@ -1,6 +1,7 @@
 // Recognizes and formats values: JSON, Kubernetes objects, text and bytes.
 
 import { dump, toText } from "./binary.js";
+import { counted } from "./dom.js";
 
 /** Indents JSON. Numbers are copied as text, so large ones stay exact. */
 function indented(text) {
@@ -76,7 +77,7 @@ function outline(binary, names, depth) {
     const text = toText(value);
     const nested = inner || text === null || /^[\n\x12]/.test(value) ? fields(value) : null;
     if (nested?.length) return [`${indent}${name}:`, ...outline(value, inner, depth + 1)];
-    return value === "" ? [] : [`${indent}${name}: ${text ?? `${value.length} bytes`}`];
+    return value === "" ? [] : [`${indent}${name}: ${text ?? counted(value.length, "byte")}`];
   });
 }
 
@@ -87,8 +88,12 @@ function kubernetes(binary) {
 }
 
 /** The kind of a value, and its formatted text: {kind, text}. */
-export function read(binary) {
-  if (binary.startsWith("k8s\0") && fields(binary.slice(4))) return { kind: "Kubernetes object", text: kubernetes(binary) };
+export function recognize(binary) {
+  if (binary.startsWith("k8s\0") && fields(binary.slice(4))) {
+    try {
+      return { kind: "Kubernetes object", text: kubernetes(binary) };
+    } catch { /* bytes that begin like such an object */ }
+  }
   const text = toText(binary);
   if (text === null) return { kind: "bytes", text: dump(binary) };
   if (/^\s*[{[]/.test(text)) {
@@ -98,35 +103,4 @@ export function read(binary) {
     } catch { /* text that begins like JSON */ }
   }
   return { kind: "text", text };
-}
-
-/** The differences of two texts: [sign, line], with " " for both, "-" for the first only, "+" for the second only. */
-export function compare(before, now) {
-  const [one, two] = [before.split("\n"), now.split("\n")];
-  let [head, tail] = [0, 0];
-  while (head < Math.min(one.length, two.length) && one[head] === two[head]) head++;
-  while (tail < Math.min(one.length, two.length) - head && one.at(-1 - tail) === two.at(-1 - tail)) tail++;
-  const [a, b] = [one.slice(head, one.length - tail), two.slice(head, two.length - tail)];
-  const changed = a.length * b.length > 1e6 ? [...a.map((line) => ["-", line]), ...b.map((line) => ["+", line])] : common(a, b);
-  return [...one.slice(0, head).map((line) => [" ", line]), ...changed, ...one.slice(one.length - tail).map((line) => [" ", line])];
-}
-
-/** Compares lines by their longest common subsequence: lengths[i][j] is that of a from i on and b from j on. */
-function common(a, b) {
-  const lengths = Array.from({ length: a.length + 1 }, () => new Uint16Array(b.length + 1));
-  for (let i = a.length - 1; i >= 0; i--) {
-    for (let j = b.length - 1; j >= 0; j--) {
-      lengths[i][j] = a[i] === b[j] ? lengths[i + 1][j + 1] + 1 : Math.max(lengths[i + 1][j], lengths[i][j + 1]);
-    }
-  }
-  const lines = [];
-  let [i, j] = [0, 0];
-  while (i < a.length || j < b.length) {
-    if (i < a.length && j < b.length && a[i] === b[j]) {
-      lines.push([" ", a[i++]]);
-      j++;
-    } else if (j >= b.length || (i < a.length && lengths[i + 1][j] >= lengths[i][j + 1])) lines.push(["-", a[i++]]);
-    else lines.push(["+", b[j++]]);
-  }
-  return lines;
 }

@@ -1,0 +1,67 @@
+// The open key of the page Keys: its value, and what can be done with it.
+
+import { hexadecimal, leaseAddress } from "./addresses.js";
+import { archived } from "./archived.js";
+import { name, toText } from "./binary.js";
+import { changing } from "./changes.js";
+import { bytes, fill, h, whole } from "./dom.js";
+import { history } from "./key_history.js";
+import { read } from "./key_rows.js";
+import { ofKey } from "./permissions.js";
+import { recognize } from "./values.js";
+
+function tools(page, key, kv) {
+  const text = toText(atob(kv.value ?? ""));
+  // A text area would change the line endings.
+  const obstacle = text === null ? "it is not text" : text.includes("\r") && "a browser would change its line endings (CRLF)";
+  return h("p", {},
+    !obstacle && [h("button", { onclick: () => changing.edit(page, key, kv, text) }, "Edit"), " "],
+    h("button", { onclick: () => changing.remove(page, key, kv) }, "Delete"),
+    obstacle && h("span", { class: "quiet" }, ` This value cannot be edited here, because ${obstacle}. Use actcd put.`));
+}
+
+function described(page, scope, key, kv) {
+  if (!kv) return h("p", {}, `The key does not exist${scope.revision ? ` at revision ${scope.revision}` : ""}.`);
+  const value = atob(kv.value ?? "");
+  const { kind, text } = recognize(value);
+  return [
+    h("p", { class: "quiet" }, `${kind}, ${bytes(value.length)}. Version ${kv.version}, last changed at revision ${whole(kv.mod_revision)}, created at ${whole(kv.create_revision)}`,
+      kv.lease && [", attached to ", h("a", { href: leaseAddress(kv.lease) }, `lease ${hexadecimal(kv.lease)}`)], "."),
+    !scope.revision && page.may.change(ofKey(key)) && tools(page, key, kv),
+    h("pre", { tabindex: 0 }, text),
+    kv.version > 1 && history(page, scope, kv),
+  ];
+}
+
+export function keyValue(page, scope) {
+  const element = h("section", { class: "value" });
+  const outdated = h("p", { class: "outdated" });
+  let selected = "";
+  let shownRevision = 0n;
+  let requests = 0;
+
+  /** Shows the current state of key; nothing if it is empty. */
+  async function show(key = selected) {
+    const request = ++requests;
+    if (key !== selected) fill(element);
+    selected = key;
+    if (!key) return;
+    if (!page.may.read(ofKey(key))) return fill(element, h("h2", {}, name(key)), h("p", {}, "Your roles do not permit you to read this key."));
+    const { header, kvs: [kv] = [] } = await read(scope, { key: btoa(key) });
+    if (request !== requests) return;
+    shownRevision = BigInt(header.revision);
+    fill(outdated);
+    fill(element, h("h2", {}, name(key)), outdated, described(page, scope, key, kv), archived(page, key));
+  }
+
+  return {
+    element,
+    show,
+    /** Points out a later change of the open key. The value stays, because the visitor may be reading it. */
+    note({ type, key, revision }) {
+      if (scope.revision || atob(key) !== selected || BigInt(revision) <= shownRevision) return;
+      fill(outdated, `The key was ${type === "DELETE" ? "deleted" : "changed"} at revision ${whole(revision)}. `,
+        h("button", { onclick: () => page.attempt(show) }, "Show its current state"));
+    },
+  };
+}

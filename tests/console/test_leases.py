@@ -1,0 +1,70 @@
+"""The page Leases in Chromium: all leases and keys can be reached, and a revocation names what it deletes."""
+
+import pytest
+
+from actcd.proto import rpc_pb2 as pb
+from tests.console.browsing import PHONE, ask, button, expect, expect_no_overflow, extension, visiting
+from tests.console.stores import store_in
+
+pytestmark = pytest.mark.console
+
+
+@pytest.mark.parametrize("viewport", [PHONE, {"width": 1000, "height": 700}], ids=["phone", "desktop"])
+def test_all_leases_and_their_keys_can_be_reached(browser, tmp_path, viewport):
+    keys = [b"%03d-<b>" % number + b"long" * 50 for number in range(130)]
+    with store_in(tmp_path) as store:
+        ids = [store.grant(3600 + 10 * number) for number in range(149)] + [store.grant(9000, -5)]
+        store.put_all(keys, lease=-5)
+        with visiting(browser, store.url("leases"), viewport=viewport) as page:
+            expect(page.locator("td code")).to_have_text([f"{each:x}" for each in ids[:100]])
+            expect(page.get_by_text("1 to 100 of 150 leases")).to_be_visible()
+            button(page, "Next").click()
+            expect(page.locator("td code")).to_have_text([f"{each:x}" for each in ids[100:]])
+            expect(button(page, "Next")).to_be_disabled()
+            expect_no_overflow(page)
+            page.get_by_role("link", name="and 127 more").click()
+            button(page, "Show more (30 left)").click()
+            expect(page.locator(".attached li")).to_have_text([key.decode() for key in keys])
+            button(page, "Revoke").click()
+            button(page.get_by_role("dialog"), "Show more (30 left)").click()
+            expect(page.locator("dialog li")).to_have_text([key.decode() for key in keys])
+            expect_no_overflow(page)
+            button(page.get_by_role("dialog"), "Revoke").click()
+            expect(page.get_by_text("The lease has expired, or was revoked.")).to_be_visible()
+            assert store.count(b"\0", b"\0") == 0
+            store.client.lease.LeaseRevoke(pb.LeaseRevokeRequest(ID=ids[0]))
+            assert ask(page, "leases", start="200")[1]["start"] == 100
+
+
+def test_a_revocation_deletes_only_the_keys_that_it_has_named(browser, tmp_path):
+    with store_in(tmp_path) as store:
+        lease = store.grant()
+        store.put(b"listed", lease=lease)
+        with visiting(browser, store.url("leases")) as page:
+            expect(page.get_by_text("1 lease, by the time left")).to_be_visible()
+            page.route("**/api/leases", lambda _route: None)  # the list stays old
+            store.put(b"newer", lease=lease)
+            button(page, "Revoke").click()
+            dialog = page.get_by_role("dialog")
+            expect(dialog.get_by_role("heading")).to_have_text(f"Revoke the lease {lease:x}?")
+            expect(dialog.locator("li")).to_have_text(["listed", "newer"])
+            store.put(b"newer")  # the number of its keys stays the same
+            store.put(b"newest", lease=lease)
+            button(dialog, "Revoke").click()
+            expect(dialog.get_by_role("alert")).to_contain_text("other keys than those that were shown")
+            expect(dialog.locator("li")).to_have_text(["listed", "newest"])
+            assert store.count(b"\0", b"\0") == 3
+            button(dialog, "Revoke").click()
+            expect(dialog).to_have_count(0)
+            assert store.count(b"\0", b"\0") == 1
+
+
+def test_a_read_only_console_revokes_nothing(browser, tmp_path):
+    with (
+        store_in(tmp_path, extension()) as store,
+        visiting(browser, store.url(f"leases/{store.grant(lease=7)}")) as page,
+    ):
+        expect(page.get_by_text("It has 0 keys")).to_be_visible()
+        expect(button(page, "Revoke")).to_have_count(0)
+        status, text = ask(page, "revoke", id="7", digest=ask(page, "lease", id="7")[1]["digest"])
+        assert (status, "read-only" in text) == (403, True)
