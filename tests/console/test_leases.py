@@ -42,7 +42,7 @@ def test_a_revocation_deletes_only_the_keys_that_it_has_named(browser, tmp_path)
         store.put(b"listed", lease=lease)
         with visiting(browser, store.url("leases")) as page:
             expect(page.get_by_text("1 lease, by the time left")).to_be_visible()
-            page.route("**/api/leases", lambda _route: None)  # the list stays old
+            page.route("**/api/leases", lambda route: route.abort())  # the list stays old
             store.put(b"newer", lease=lease)
             button(page, "Revoke").click()
             dialog = page.get_by_role("dialog")

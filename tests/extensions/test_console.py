@@ -8,20 +8,26 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import structlog
 
+from actcd.actors.messages.extension import FailedWork
 from actcd.config.schema import Config
 from actcd.config.urls import parse_urls
-from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo, AuthRules, User
+from actcd.core.auth.permissions import READ, READWRITE, WRITE, Permission
+from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo, AuthRules, Role, User
+from actcd.core.errors import LeaderChanged, NoSpace, RequestTooLarge
 from actcd.core.metrics import Distribution, Sample
+from actcd.core.seats.failing_extensions import FailingExtension
 from actcd.daemon.listeners.engines import http_options
 from actcd.extension import PageRequest
 from actcd.extensions.console.access import IDLE_S, Denied, Sessions, check_origin
 from actcd.extensions.console.actor import ASSETS
 from actcd.extensions.console.advice import notices
 from actcd.extensions.console.calls import CHANGES, READS, find_call
-from actcd.extensions.console.history import KEPT_S, MetricsHistory, Snapshot, archives_in, quantile
+from actcd.extensions.console.history import KEPT_S, ArchiveState, MetricsHistory, Snapshot, archives_in, quantile
 from actcd.extensions.console.members import read_syncs
 from actcd.extensions.console.pages import described
-from actcd.net.rpc import HttpRequest
+from actcd.extensions.console.refusals import refusal
+from actcd.net.rpc import Code, HttpRequest, Status
+from actcd.services.errors import status_of
 from actcd.services.http.access_control import ListenerRole
 from actcd.services.routes import client_routes
 from tests.support.fake_node import FakeNode
@@ -256,6 +262,59 @@ def test_an_archive_that_is_far_behind_is_a_problem() -> None:
     assert [each.title for each in notices([], [well], disk_full=False, archives=failing)] == [
         "A job of the archive fails"
     ]
+
+
+@pytest.mark.parametrize(
+    ("state", "titles"),
+    [
+        (ArchiveState("/a", None, 0, is_writer=False, failing_count=1), ["The archive cannot be written"]),
+        (ArchiveState("/a", 0.0, 0, is_writer=False, failing_count=1), ["The archive cannot be written"]),
+        (ArchiveState("/a", 61.0, 0, is_writer=False), ["The archive cannot be written"]),
+        (ArchiveState("/a", 60.0, 0, is_writer=False), []),
+        (ArchiveState("/a", 61.0, 0, is_writer=False, timeline=1), ["The archive is 61 s behind"]),
+    ],
+)
+def test_the_lag_of_an_archive_counts_only_once_it_was_reached(state, titles):
+    well = {"id": "17", "name": "m1", "role": "leader", "error": "", "sync_s": None}
+    assert [each.title for each in notices([], [well], disk_full=False, archives=[state])] == titles
+
+
+def test_each_failing_extension_has_one_notice_with_its_own_error():
+    well = {"id": "17", "name": "m1", "role": "leader", "error": "", "sync_s": None}
+    samples = {name: [Sample("actcd_archive_failing_jobs", 1, (f"/{name}",))] for name in "ab"}
+    found = notices(
+        [],
+        [well],
+        disk_full=False,
+        archives=archives_in(Snapshot([*samples["a"], *samples["b"]])),
+        failing=[FailingExtension(name, "erroring", 0) for name in "abc"],
+        failed=[FailedWork(name, f"of {name}", samples.get(name, ())) for name in "cba"],
+    )
+    assert [each.text.partition("\n")[2] for each in found] == [f"The error: of {name}" for name in "abc"]
+
+
+@pytest.mark.parametrize(
+    ("error", "status", "text"),
+    [
+        (status_of(NoSpace()), 507, "The store has no space left. The overview has the remedy."),
+        (status_of(RequestTooLarge()), 400, "The member reports an error: request is too large."),
+        (status_of(LeaderChanged()), 503, "The member reports an error: leader changed."),
+        (Status(Code.INVALID_ARGUMENT, "a guard's desc = text"), 400, "a guard's desc = text"),
+    ],
+)
+def test_only_errors_of_requests_without_an_effect_are_below_500(error, status, text):
+    """For these, the page says that nothing was changed."""
+    assert (refusal(error).status, str(refusal(error))) == (status, text)
+
+
+def test_the_ranges_of_a_user_are_merged_and_need_a_current_token():
+    granted = (Permission(READ, b"a", b"c"), Permission(READWRITE, b"c"), Permission(READ, b"x", b"\0"))
+    rules = AuthRules(True, 3, {"ann": User("ann", b"", ("r",))}, {"r": Role("r", granted)})
+    assert rules.permitted(AuthInfo("ann", 3), READ).ranges() == [(b"a", b"c\0"), (b"x", b"\0")]
+    assert rules.permitted(AuthInfo("ann", 3), WRITE).ranges() == [(b"c", b"c\0")]
+    for identity in (AuthInfo("ann", 2), AuthInfo("bob", 3), ANONYMOUS):
+        assert rules.permitted(identity, READ).ranges() == []
+    assert NO_RULES.permitted(ANONYMOUS, WRITE).ranges() == [(b"", b"\0")]
 
 
 def test_the_page_is_small_and_complete() -> None:

@@ -34,6 +34,7 @@ export async function follow(page, prefix, range, section, take) {
   signal.addEventListener("abort", () => paused?.resolve());
   const close = h("button", { onclick: () => { stop.abort(); fill(section); } }, "Stop following");
   fill(section, h("h2", {}, "Live"), state, h("p", {}, pause, " ", close), events);
+  section.scrollIntoView({ block: "nearest" }); // it is below the open value
 
   for (let from = "0", hasFailed = false; !signal.aborted;) {
     let answer;
