@@ -65,7 +65,7 @@ class Pages:
 
     async def actors(self, visitor: Visitor, _question: Question) -> Answer:
         """Return the statistics of actors and extensions.  Counts are totals."""
-        visitor.check_root()  # an extension's last error may quote any key
+        visitor.check_root()
         found = cast("Actors", await reply_to(self._pending.ask(self._node.actors)))
         actors = [{**each._asdict(), "text": described(each.module, each.name)} for each in found.actors]
         return {"actors": actors, "extensions": found.extensions}
