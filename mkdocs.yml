@@ -86,6 +86,7 @@ nav:
       - Back up and move:
           - archive.md
           - archive-buckets.md
+          - export.md
           - migrating.md
           - levels.md
       - Program:
@@ -121,6 +122,7 @@ nav:
           - reference/recovery.md
       - Back up and move:
           - reference/archive.md
+          - reference/export.md
           - reference/migrating.md
       - Program:
           - reference/client.md

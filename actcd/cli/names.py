@@ -24,6 +24,8 @@ MODULES: Final = {
     **dict.fromkeys(("user", "role", "auth"), "auth"),
     **dict.fromkeys(("lock", "elect"), "lock"),
     "make-mirror": "mirror",
+    "export": "export",
+    "import": "importing",
     "du": "du",
     "top": "top",
     "archive": "archive",

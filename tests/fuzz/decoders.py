@@ -18,6 +18,7 @@ from google.protobuf.message import DecodeError
 from actcd.archive.errors import DamagedSegment
 from actcd.archive.format import layout
 from actcd.archive.format.segment_writer import SegmentWriter
+from actcd.cli.keys.file_reader import BadKeyFile, read_key_file
 from actcd.client import columns, http2
 from actcd.client.items import events_of
 from actcd.client.outcome import WireError
@@ -468,3 +469,12 @@ def pem_file(data):
     with suppress(ValueError, Rejected):
         assert pem.blocks(data, pem.CERTIFICATE) == pem.blocks(tidied, pem.CERTIFICATE)
         authorities_in(data)
+
+
+@decoder(
+    b'# actcd export:\n/a: &x |\n  b\n? !!binary /w==\n: *x\n<<: [{c: "\\udcff\\\n  d"}]\n# end of export\n',
+    b'{"a": 1.10, "b": {"key_base64": "/w==", "value_base64": ""}}',
+)
+def key_files(data):
+    with suppress(BadKeyFile):
+        assert all(key and isinstance(value, bytes) for key, value, _ in read_key_file(data, "file").entries)

@@ -1,38 +1,22 @@
 """Output of archived keys: as text on one line each, and as JSON with the names of the API.
 
-Keys and values are any bytes. Text contains no control characters of theirs, so it cannot change a terminal or pretend
-to be another line. In JSON they are in base64, as in the output of the other commands.
+In JSON, keys and values are in base64, as in the output of the other commands.
 """
 
 from __future__ import annotations
 
 import json
 from base64 import b64encode
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from actcd.archive.moments import milliseconds, show_moment
-from actcd.cli.client.quoting import quote
+from actcd.cli.keys.showing import value_text, values_line
 from actcd.cli.tools.output import put_line
 from actcd.client.items import encode
 
 if TYPE_CHECKING:
     from actcd.archive.reading.archive import Change, Difference
     from actcd.client.items import Item
-
-_VALUE_LENGTH_MAX: Final = 100
-
-
-def key_text(key: str) -> str:
-    """Return *key* in quotes, unless it is a single printable word."""
-    plain = key.isprintable() and " " not in key and not key.startswith('"')
-    return key if plain else quote(encode(key))
-
-
-def value_text(value: bytes) -> str:
-    """Return *value* in quotes; only the beginning of a long one."""
-    if len(value) <= _VALUE_LENGTH_MAX:
-        return quote(value)
-    return f"{quote(value[:_VALUE_LENGTH_MAX])}... ({len(value)} bytes)"
 
 
 def change_line(change: Change) -> str:
@@ -45,13 +29,7 @@ def change_line(change: Change) -> str:
 def difference_line(difference: Difference) -> str:
     """Return one line of a difference: + for new keys, - for deleted ones, ~ for changed ones."""
     key, before, after = difference
-    if before is None and after is not None:
-        return f"+ {key_text(key)} {value_text(after.value)}"
-    if after is None and before is not None:
-        return f"- {key_text(key)} {value_text(before.value)}"
-    assert before is not None
-    assert after is not None
-    return f"~ {key_text(key)} {value_text(before.value)} -> {value_text(after.value)}"
+    return values_line(key, None if before is None else before.value, None if after is None else after.value)
 
 
 def item_fields(item: Item | None) -> dict[str, Any] | None:

@@ -24,10 +24,16 @@ class CommandError(Exception):
 class CallError(CommandError):
     """A member rejected a call, or none responded."""
 
-    def __init__(self, text: str, exit_code: int = EXIT_FAILED, *, may_pass: bool = False) -> None:
-        """Set *may_pass* if no endpoint could be reached, but a later attempt may succeed."""
+    def __init__(
+        self, text: str, exit_code: int = EXIT_FAILED, *, may_pass: bool = False, is_too_large: bool = False
+    ) -> None:
+        """Set *may_pass* if no endpoint could be reached, but a later attempt may succeed.
+
+        Set *is_too_large* if a message has exceeded a limit of the server or the command, so a smaller one may succeed.
+        """
         super().__init__(text, exit_code)
         self.may_pass = may_pass
+        self.is_too_large = is_too_large
 
 
 def report(text: str) -> None:

@@ -9,7 +9,7 @@ GROUPS: Final = {
     "State and load": "status endpoint du top",
     "Cluster": "cluster member move-leader downgrade",
     "Maintenance": "check-config compaction defrag alarm",
-    "Backups": "snapshot archive make-mirror",
+    "Backups": "snapshot archive export import make-mirror",
     "Access": "cert auth user role",
     "Data at rest": "migrate hashkv dump-db dump-log",
     "Proxies": "gateway grpc-proxy",

@@ -90,7 +90,7 @@ def test_only_the_lowest_control_characters_are_no_text():
 def test_the_parsers_of_yaml_and_json_decode_their_files(form, encoding):
     Path("given").write_bytes(form.format(key="name").encode(encoding))
     assert load_file("given", THIS_MACHINE).config.member.name == "josé"
-    assert read_data("given") == {"name": "josé"}
+    assert read_data("given") == {"name": "josé".encode()}
     Path("given").write_bytes(form.format(key="const").encode(encoding))
     assert read_schema(Path("given"))["const"] == "josé"
 

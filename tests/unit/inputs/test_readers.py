@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-import yaml
 
 from actcd.cli.client.program import run as run_client
 from actcd.cli.command import BadArguments
@@ -193,7 +192,7 @@ def test_an_impossible_user_name_has_no_home():
 
 def test_a_seed_file_that_is_no_text_is_named():
     Path("file").write_bytes(b"a: \xff")
-    with pytest.raises(yaml.YAMLError, match=r'invalid start byte\s+in "file"'):
+    with pytest.raises(ValueError, match="file, line 1: it is not UTF-8"):
         read_data("file")
 
 

@@ -69,6 +69,26 @@ def mirror(lab: Lab) -> Iterator[Figure]:
     yield Figure("n/5 changes", process.used_ms - before_ms)
 
 
+def export_and_import(lab: Lab) -> Iterator[Figure]:
+    """The baselines are etcdctl's get of all keys as JSON, and for the import of new keys, its make-mirror."""
+    source, target, prefix = lab.filled(), lab.member(), PREFIX.decode()
+    get = lab.ctl(source, "get", "--prefix", prefix, "-w", "json")
+    exported = b""
+    for form in ("json", "yaml"):
+        export = lab.ctl(source, "export", prefix, "-w", form) if lab.is_ours else get
+        yield Figure(f"export of n as {form} (get)", command_ms(export))
+        exported = lab.spawn(export, subprocess.PIPE).communicate()[0]
+        again = lab.ctl(source, "import", "-", f"--prefix={prefix}", "--prune", "--yes") if lab.is_ours else get
+        yield Figure(f"import of n unchanged keys as {form} (get)", command_ms(again, exported))
+    if lab.is_ours:
+        used_ms = command_ms(lab.ctl(target, "import", "-", "--yes"), exported)
+    else:
+        process = Process(lab.spawn(lab.ctl(source, "make-mirror", f"--prefix={prefix}", target.address)).pid)
+        target.wait_for_keys(PREFIX, lab.n)
+        used_ms = process.used_ms
+    yield Figure("import of n new keys (make-mirror)", used_ms)
+
+
 def data_directories(lab: Lab) -> Iterator[Figure]:
     """The baseline of migrate is etcdutl's defrag, which also rewrites a store."""
     member = lab.filled()
@@ -84,4 +104,4 @@ def data_directories(lab: Lab) -> Iterator[Figure]:
         yield Figure(f"migrate --to {program}", command_ms(migrate if lab.is_ours else defrag))
 
 
-ROWS: Final = (short_commands, long_commands, mirror, data_directories)
+ROWS: Final = (short_commands, long_commands, mirror, export_and_import, data_directories)

@@ -1,0 +1,233 @@
+"""`actcd import`: show how a file of keys differs from a cluster, ask, and apply it."""
+
+from __future__ import annotations
+
+import os
+import sys
+from contextlib import nullcontext, suppress
+from typing import TYPE_CHECKING, Final
+
+from actcd.cli.client.errors import EXIT_INTERRUPTED, EXIT_INVALID_INPUT, CallError, CommandError
+from actcd.cli.client.options import GLOBAL, lasting_client_of
+from actcd.cli.client.usage_output import put_text
+from actcd.cli.command import BadArguments, Command, Word
+from actcd.cli.keys.applying import Result, failure_line, write_all, write_together
+from actcd.cli.keys.file_reader import BadKeyFile, place, read_key_file
+from actcd.cli.keys.plan import batches, plan_import
+from actcd.cli.keys.present import read_keys, read_prefix
+from actcd.cli.keys.showing import key_text, keys_text, planned_line
+from actcd.cli.option import switch, text_option
+from actcd.cli.signals import interruptible
+from actcd.cli.tools.output import ProgressLine, put_warnings
+from actcd.client.errors import OutcomeUnknown
+from actcd.core.progress import ignore_progress
+from actcd.inputs.files import DATA_BYTES_MAX, read_bytes, read_rest
+from actcd.inputs.kinds import Input
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from actcd.cli.client.connection import CommandClient
+    from actcd.cli.command import Invocation
+    from actcd.cli.keys.file_reader import Entry
+    from actcd.cli.keys.plan import Change, Plan
+
+_PREFIX = text_option("prefix", "The prefix of all keys in the file", kind=Input.PREFIX)
+_DEST_PREFIX = text_option("dest-prefix", "Replacement of that prefix in the cluster", kind=Input.PREFIX)
+_NO_DEST_PREFIX = switch("no-dest-prefix", "Remove that prefix in the cluster")
+_PRUNE = switch("prune", "Delete the keys that the file lacks, below --dest-prefix or else --prefix")
+_LEASED = switch("leased", "Also change and delete keys that have a lease. A changed key keeps its lease")
+_YES = switch("yes", "Do not ask")
+_DRY_RUN = switch("dry-run", "Only show the changes")
+
+_STANDARD_INPUT: Final = ("-", "/dev/stdin")
+_TERMINAL = "/dev/tty"
+_TRIED_BYTES_MAX: Final = 10 << 20
+"""Larger imports are not tried as one transaction. etcd recommends no higher limit for requests."""
+_UNCHANGED: Final = "nothing was changed"
+_IF_INTERRUPTED: Final = "If it is interrupted, run it again to complete it."
+
+
+def _import(given: Invocation) -> None:
+    prefix, there = _prefixes(given)
+    wanted = _wanted(given.word(0), prefix, there)
+    with lasting_client_of(given) as client:
+        with ProgressLine() as progress:
+            present = (
+                read_prefix(client, there, progress).keys if given[_PRUNE] else read_keys(client, wanted, progress)
+            )
+        found = plan_import(wanted, present, changes_leased=given[_LEASED])
+        if found.changes and not wanted:
+            advice = "To delete all keys of the prefix, use 'actcd del --prefix'"
+            raise CommandError(f"the file has no keys, so {_UNCHANGED}. {advice}", EXIT_INVALID_INPUT)
+        _show(found)
+        if found.changes:
+            _apply(given, client, found.changes)
+
+
+def _prefixes(given: Invocation) -> tuple[bytes, bytes]:
+    """Return the prefix in the file, and that in the cluster. An empty one may be a variable that is not set."""
+    if _DEST_PREFIX in given and given[_NO_DEST_PREFIX]:
+        raise BadArguments("--dest-prefix and --no-dest-prefix exclude each other")
+    if _DEST_PREFIX in given and not given[_DEST_PREFIX]:
+        raise BadArguments("--dest-prefix is empty: to remove the prefix, use --no-dest-prefix")
+    there = "" if given[_NO_DEST_PREFIX] else given[_DEST_PREFIX] or given[_PREFIX]
+    if given[_PRUNE] and not there:
+        raise BadArguments("--prune deletes only below a prefix: name one with --prefix or --dest-prefix")
+    return os.fsencode(given[_PREFIX]), os.fsencode(there)
+
+
+def _wanted(path: str, prefix: bytes, there: bytes) -> dict[bytes, bytes]:
+    """Return the keys of the file, moved from *prefix* to *there*, and their values."""
+    name = "standard input" if path in _STANDARD_INPUT else path
+    if path in _STANDARD_INPUT:
+        content = read_rest(sys.stdin.buffer, name, DATA_BYTES_MAX)
+    else:
+        content = read_bytes(path, DATA_BYTES_MAX)
+    try:
+        file = read_key_file(content, name)
+    except BadKeyFile as error:
+        raise CommandError(str(error), EXIT_INVALID_INPUT) from error
+    if file.is_blank:
+        raise CommandError(f"{place(name, 0)} is empty", EXIT_INVALID_INPUT)
+    wanted: dict[bytes, Entry] = {}
+    for entry in file.entries:
+        key = there + entry.key.removeprefix(prefix)
+        first = wanted.setdefault(key, entry)
+        if not entry.key.startswith(prefix):
+            fault = f"is not below the prefix {key_text(prefix)}"
+        elif not key:
+            fault = "would be empty without its prefix"
+        elif first is not entry:
+            fault = f"is also in line {first.line}" if first.line else "occurs twice"
+        else:
+            continue
+        raise CommandError(f"{place(name, entry.line)}: the key {key_text(entry.key)} {fault}", EXIT_INVALID_INPUT)
+    if file.may_be_cut:
+        put_warnings(f"{place(name, 0)} ends within a line: check that it is not cut off")
+    return {key: entry.value for key, entry in wanted.items()}
+
+
+def _show(found: Plan) -> None:
+    """Print the preview. Raises CommandError if the file cannot be applied in full."""
+    changes = found.changes
+    if leased := [each for each in found.withheld if each.value is not None]:
+        put_text("\n".join(f"{planned_line(each)} has a lease" for each in leased))
+        raise CommandError(
+            f"{_UNCHANGED}, because the file has other values for {keys_text(len(leased))} with a lease. Remove such "
+            "keys from the file, or add --leased"
+        )
+    added_count = sum(each.present is None for each in changes)
+    deleted_count = sum(each.value is None for each in changes)
+    changed_count = len(changes) - added_count - deleted_count
+    lines = [
+        *map(planned_line, changes),
+        f"{added_count} to add, {changed_count} to change, {deleted_count} to delete, {found.same_count} unchanged",
+    ]
+    if found.withheld:
+        lines.append(f"keeping {keys_text(len(found.withheld))} with a lease: --leased deletes such keys, too")
+    put_text("\n".join(lines))
+
+
+def _apply(given: Invocation, client: CommandClient, changes: Sequence[Change]) -> None:
+    """Ask, and write. No request reveals a server's limits, so one transaction is tried first."""
+    is_small = len(next(batches(changes))) == len(changes)
+    if not is_small:
+        put_text(f"This import is not atomic, unless the server allows larger transactions. {_IF_INTERRUPTED}")
+    if given[_DRY_RUN]:
+        return
+    _confirm(given)
+    if sum(each.size_bytes for each in changes) <= _TRIED_BYTES_MAX or is_small:
+        if _write_atomically(client, changes):
+            return
+        if is_small:
+            put_text(f"The server allows only smaller transactions, so this import is not atomic. {_IF_INTERRUPTED}")
+            _confirm(given)
+    _write_in_parts(client, changes)
+
+
+def _confirm(given: Invocation) -> None:
+    """Raise CommandError unless the user agrees. If standard input is the file, the answer comes from the terminal."""
+    if given[_YES]:
+        return
+    is_piped = given.word(0) in _STANDARD_INPUT
+    with suppress(OSError), open(_TERMINAL) if is_piped else nullcontext(sys.stdin) as terminal:  # noqa: PTH123
+        if terminal.isatty():
+            sys.stderr.write("Apply these changes? [y/N] ")
+            sys.stderr.flush()
+            if terminal.buffer.readline().strip().lower() in {b"y", b"yes"}:
+                return
+            raise CommandError(_UNCHANGED)
+    raise CommandError(f"{_UNCHANGED}, because there is no terminal to ask: add --yes or --dry-run")
+
+
+def _write_atomically(client: CommandClient, changes: Sequence[Change]) -> bool:
+    """Return False if *changes* need several transactions. Raises CommandError."""
+    try:
+        attempt = write_together(client, changes)
+    except CallError as error:
+        if isinstance(error.__cause__, OutcomeUnknown):
+            raise CommandError(f"{error}. All changes were made, or none: run the import again to see") from error
+        raise
+    if attempt.result is Result.WRITTEN:
+        put_text(f"changed {keys_text(len(changes))} in one transaction")
+        return True
+    if attempt.result is Result.CHANGED_MEANWHILE:
+        now = read_keys(client, [each.key for each in changes], ignore_progress)
+        for each in changes:
+            if (now[each.key].mod_revision if each.key in now else 0) != each.expected_revision:
+                put_text(f"changed since the preview: {key_text(each.key)}")
+        raise CommandError(f"{_UNCHANGED}, because keys have changed since the preview: run the import again")
+    if attempt.result is Result.TOO_LARGE and len(changes) > 1:
+        return False
+    raise CommandError(f"{_UNCHANGED}: {attempt.reason}")
+
+
+def _write_in_parts(client: CommandClient, changes: Sequence[Change]) -> None:
+    """Make the puts, and if all succeed, the deletions: a key must not go before the key that replaces it exists."""
+    puts = [each for each in changes if each.value is not None]
+    deletions = [each for each in changes if each.value is None]
+    done_count = 0
+
+    def incomplete(reason: object) -> str:
+        return (
+            f"{reason}. At least {done_count} of {len(changes)} changes are made: run the import again to complete it"
+        )
+
+    try:
+        with interruptible(), ProgressLine() as progress:
+            for stage in (puts, deletions):
+                failed_count = 0
+                for attempt in write_all(client, stage):
+                    if attempt.result is Result.WRITTEN:
+                        done_count += len(attempt.changes)
+                        progress("changes", done_count, len(changes))
+                    else:
+                        failed_count += 1
+                        progress.clear()
+                        put_text(failure_line(attempt))
+                if failed_count:
+                    raise CommandError(incomplete(f"{keys_text(failed_count)} could not be changed"))
+    except CallError as error:
+        raise CommandError(incomplete(error), error.exit_code) from error
+    except KeyboardInterrupt:
+        raise CommandError(incomplete("interrupted"), EXIT_INTERRUPTED) from None
+    put_text(f"changed {keys_text(done_count)}")
+
+
+IMPORT = Command(
+    "import",
+    "Apply a YAML or JSON file of keys and values, such as one of 'actcd export'.\n\nIt shows the changes and asks. "
+    "It writes only keys that differ, and none that has changed since that preview. An import that fits into one "
+    "transaction is atomic. A larger one says so, and is completed by running it again.",
+    _import,
+    (Word("FILE", "The file; - is standard input", kind=Input.READ_PATH),),
+    (_PREFIX, _DEST_PREFIX, _NO_DEST_PREFIX, _PRUNE, _LEASED, _YES, _DRY_RUN),
+    examples=(
+        "actcd import config.yaml",
+        "actcd import config.yaml --prefix /config/ --prune --yes",
+        "actcd export /staging/ | actcd import - --prefix /staging/ --dest-prefix /production/",
+    ),
+    shared=GLOBAL,
+)
+COMMANDS: Final = (IMPORT,)

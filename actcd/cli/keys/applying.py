@@ -1,0 +1,78 @@
+"""Writes the changes of a plan to a cluster."""
+
+from __future__ import annotations
+
+import re
+from enum import Enum, auto
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from actcd.cli.client.errors import CallError
+from actcd.cli.keys.plan import batches, transaction
+from actcd.cli.keys.showing import key_text
+from actcd.client.errors import EtcdError
+from actcd.client.methods import TXN
+from actcd.core.printable import printable
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from actcd.cli.client.connection import CommandClient
+    from actcd.cli.keys.plan import Change
+
+_GUARD_REFUSAL: Final = re.compile(r"\S+ refuses ")
+"""The start of the error for a write that a guard refuses. Its code is the guard's choice."""
+
+
+class Result(Enum):
+    """The end of a transaction. Only the first has had an effect."""
+
+    WRITTEN = auto()
+    CHANGED_MEANWHILE = auto()
+    REFUSED = auto()
+    """By a guard, such as a schema."""
+    TOO_LARGE = auto()
+
+
+class Attempt(NamedTuple):
+    """One transaction and its result."""
+
+    changes: Sequence[Change]
+    result: Result
+    reason: str = ""
+    """The server's error."""
+
+
+def write_together(client: CommandClient, changes: Sequence[Change]) -> Attempt:
+    """Make all *changes* or none. Raises CallError for failures that do not depend on their keys and values."""
+    try:
+        succeeded = client.call(TXN, transaction(changes)).succeeded
+    except CallError as error:
+        if isinstance(cause := error.__cause__, EtcdError) and _GUARD_REFUSAL.match(cause.server_text):
+            return Attempt(changes, Result.REFUSED, printable(cause.server_text))
+        if error.is_too_large:
+            return Attempt(changes, Result.TOO_LARGE, f"{error}; raise max-request-bytes")
+        raise
+    return Attempt(changes, Result.WRITTEN if succeeded else Result.CHANGED_MEANWHILE)
+
+
+def write_all(client: CommandClient, changes: Iterable[Change]) -> Iterator[Attempt]:
+    """Make all *changes* that can be made. Yield each written batch, and each single change that has failed."""
+    for batch in batches(changes):
+        yield from _write_or_halve(client, batch)
+
+
+def _write_or_halve(client: CommandClient, batch: Sequence[Change]) -> Iterator[Attempt]:
+    attempt = write_together(client, batch)
+    if attempt.result is Result.WRITTEN or not (half := len(batch) // 2):
+        yield attempt
+    else:
+        yield from _write_or_halve(client, batch[:half])
+        yield from _write_or_halve(client, batch[half:])
+
+
+def failure_line(attempt: Attempt) -> str:
+    """Return the line for a single change that has failed."""
+    key = key_text(attempt.changes[0].key)
+    if attempt.result is Result.CHANGED_MEANWHILE:
+        return f"left alone, because it was changed meanwhile: {key}"
+    return f"left out {key}: {attempt.reason}"

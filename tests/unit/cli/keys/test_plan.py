@@ -1,0 +1,50 @@
+"""Plans, their batches, and the lines of their previews."""
+
+import pytest
+
+from actcd.cli.keys.plan import OPERATIONS_MAX, TXN_BYTES_MAX, Change, batches, plan_import, transaction
+from actcd.cli.keys.showing import values_line
+from actcd.proto.kv_pb2 import KeyValue
+
+
+def test_an_import_puts_in_order_before_it_deletes_and_withholds_keys_with_a_lease():
+    rows = ((b"a", 0), (b"held", 7), (b"lock", 8), (b"old", 0), (b"same", 9))
+    present = {key: KeyValue(key=key, value=b"1", lease=lease) for key, lease in rows}
+    wanted = {b"same": b"1", b"old": b"", b"new": b"", b"held": b"2"}
+    found = plan_import(wanted, present, changes_leased=False)
+    assert [each[:2] for each in found.changes] == [(b"new", b""), (b"old", b""), (b"a", None)]
+    assert ([each.key for each in found.withheld], found.same_count) == ([b"held", b"lock"], 1)
+    found = plan_import(wanted, present, changes_leased=True)
+    assert (found.changes[0][:3], found.changes[-1][:2], found.withheld) == ((b"held", b"2", 7), (b"lock", None), [])
+
+
+@pytest.mark.parametrize(("count", "lengths"), [(0, []), (128, [128]), (129, [128, 1]), (256, [128, 128])])
+def test_a_batch_has_as_many_changes_as_etcd_allows(count, lengths):
+    assert [len(each) for each in batches([Change(b"k", b"", 0, None)] * count)] == lengths
+
+
+@pytest.mark.parametrize(("excess_bytes", "lengths"), [(0, [2, 2]), (1, [1, 2, 1])])
+def test_a_batch_has_as_many_bytes_as_etcd_allows(excess_bytes, lengths):
+    small = Change(b"k", None, 0, None)
+    large = Change(b"k", bytes(TXN_BYTES_MAX - 2 * small.size_bytes + excess_bytes), 0, None)
+    assert [len(each) for each in batches([large, small, small, large])] == lengths
+
+
+def test_the_size_of_a_change_is_not_underestimated():
+    change = Change(bytes(20_000), bytes(20_000), -1, KeyValue(mod_revision=2**63 - 1))
+    assert transaction([change] * OPERATIONS_MAX).ByteSize() <= OPERATIONS_MAX * change.size_bytes
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "line"),
+    [
+        (None, b"", '+ k ""'),
+        (b"", None, '- k ""'),
+        (b"", b"\x1b[2J\n\xff", '~ k "" -> "\\x1b[2J\\n\\xff"'),
+        (b"a" * 200, b"a" * 200 + b"b", f'~ k ..."{"a" * 30}" (200 bytes) -> ..."{"a" * 30}b" (201 bytes)'),
+        (b"a" * 100, b"a" * 100 + b"b", f'~ k "{"a" * 100}" -> ..."{"a" * 30}b" (101 bytes)'),
+        (b"b" * 101, b"a", f'~ k "{"b" * 100}"... (101 bytes) -> "a"'),
+    ],
+)
+def test_a_line_shows_where_values_differ(before, after, line):
+    assert values_line(b"k", before, after) == line
