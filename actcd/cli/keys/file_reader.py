@@ -23,8 +23,12 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 _FAST_LOADER: Final = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
-_NO_SURROGATES: Final = "found invalid Unicode character escape code"
-r"""libyaml's error for `\udcff`, which Python writes for a byte that is not UTF-8, and PyYAML's own parser reads."""
+_ONLY_OF_LIBYAML: Final = (
+    "found invalid Unicode character escape code",
+    "found a tab character where an indentation space is expected",
+)
+r"""Errors for texts that PyYAML's slow parser reads: `\udcff` for a byte, and a block that begins with a tab."""
+_JSON_START: Final = re.compile(r'\s*\{\s*"')
 _TAG: Final = "tag:yaml.org,2002:"
 _NULLS: Final = frozenset(("", "~", "null", "Null", "NULL"))
 _MERGE: Final = object()
@@ -65,10 +69,13 @@ class _Fault(Exception):
         self.problem = problem
 
 
-def read_key_file(content: bytes, name: str) -> KeyFile:
-    """Return the keys and values in *content*. Raises BadKeyFile, which calls the file *name*."""
+def read_key_file(content: bytes, name: str, *, has_strict_json: bool = True) -> KeyFile:
+    """Return the keys and values in *content*. Raises BadKeyFile, which calls the file *name*.
+
+    With *has_strict_json*, a file that begins like JSON must be valid JSON. YAML would take its comments for keys.
+    """
     try:
-        return _read(_decoded(content))
+        return _read(_decoded(content), has_strict_json)
     except _Fault as fault:
         raise BadKeyFile(f"{place(name, fault.line)}: {fault.problem}") from None
 
@@ -85,11 +92,14 @@ def _decoded(content: bytes) -> str:
         raise _Fault(content.count(b"\n", 0, error.start) + 1, "it is not UTF-8 text, or is cut off") from None
 
 
-def _read(text: str) -> KeyFile:
+def _read(text: str, has_strict_json: bool) -> KeyFile:
     try:
         root = json.loads(text, object_pairs_hook=_json_pairs, parse_int=str, parse_float=str, parse_constant=str)
         may_be_cut = False
-    except ValueError, RecursionError:  # YAML accepts most JSON, but not all of its tabs and escapes
+    except (ValueError, RecursionError) as error:
+        if has_strict_json and isinstance(error, json.JSONDecodeError) and _JSON_START.match(text):
+            problem = f"{error.msg.removesuffix(' at')} at column {error.colno}"
+            raise _Fault(error.lineno, f"the JSON is invalid or cut off: {problem}") from None
         is_export = _check_marks(text)
         root = _yaml_root(text)
         may_be_cut = not is_export and not text.rstrip(" \t").endswith(("\n", "\r"))
@@ -121,7 +131,7 @@ def _yaml_root(text: str) -> object:
         try:
             return _document(yaml.parse(text, _FAST_LOADER))
         except yaml.MarkedYAMLError as error:
-            if error.problem != _NO_SURROGATES:
+            if error.problem not in _ONLY_OF_LIBYAML:
                 raise
         return _document(yaml.parse(text, yaml.BaseLoader))
     except yaml.MarkedYAMLError as error:
