@@ -63,10 +63,12 @@ def test_each_line_of_a_value_has_a_line_in_the_file():
         "!!binary L/8=: !!binary /g==",
         "# end of export",
     ]
-    assert json.loads(written(json_pieces, {"é".encode(): b"\xfe", b"\xff": b""})) == {
+    assert json.loads(written(json_pieces, {"é".encode(): b"\xfe", b"\xff": b"", b"a": b"b"})) == {
+        "a": "b",
         "é": {"value_base64": "/g=="},
         "\\xff": {"key_base64": "/w==", "value_base64": ""},
     }
+    assert written(json_pieces, {b"a": "é".encode()}).decode() == '{\n  "a": "é"\n}\n'
 
 
 @FORMS
@@ -96,6 +98,7 @@ def test_exports_can_be_joined_if_each_is_whole():
 def test_typed_scalars_stay_text():
     keys = [each for each in TYPED if each != "<<"]
     assert read("".join(f"{each}: {each}\n" for each in keys)) == {each.encode(): each.encode() for each in keys}
+    assert read("a: <<\n") == {b"a": b"<<"}
     assert list(read('{"a": 1.10, "b": 1e3, "c": true, "d": -0}').values()) == [b"1.10", b"1e3", b"true", b"-0"]
 
 
@@ -120,6 +123,10 @@ def test_handwritten_yaml_without_a_last_line_end_may_be_cut(content, may_be_cut
         ("a: *b\n", "line 1: an alias has no anchor"),
         ("'': b\n", "line 1: a key is empty"),
         ("[a]: b\n", "line 1: a key must be a text"),
+        ("[a]: {b: c}\n", "line 1: a key must be a text"),
+        ("<<: [{a: b}, c]\n", "line 1: a key must be a text"),
+        ("a: {value_base64: []}\n", "is nested"),
+        ('a: "b\n\nc: "d"\n', r"line 3: .* \(.* that begins in line 1\)"),
         ("<<: b\n", "line 1: a key must be a text"),
         ("- a\n", "expected keys and values"),
         ("a=b\n", "expected keys and values"),
@@ -146,6 +153,7 @@ def test_a_fault_is_named_with_its_place(content, problem):
         "",
         "---\n# nothing\n",
         "[]",
+        "<<: {a: b}\nc: !!str null\n",
         ' {"a": "b",}',
         "a: |\n  \tb\n",
         "a: first\na: last\n",

@@ -2,8 +2,9 @@
 
 import pytest
 
-from actcd.cli.keys.plan import OPERATIONS_MAX, TXN_BYTES_MAX, Change, batches, plan_import, transaction
+from actcd.cli.keys.plan import OPERATIONS_MAX, TXN_BYTES_MAX, Change, batches, plan_import, plan_restore, transaction
 from actcd.cli.keys.showing import values_line
+from actcd.client.items import Item
 from actcd.proto.kv_pb2 import KeyValue
 
 
@@ -16,6 +17,16 @@ def test_an_import_puts_in_order_before_it_deletes_and_withholds_keys_with_a_lea
     assert ([each.key for each in found.withheld], found.same_count) == ([b"held", b"lock"], 1)
     found = plan_import(wanted, present, changes_leased=True)
     assert (found.changes[0][:3], found.changes[-1][:2], found.withheld) == ((b"held", b"2", 7), (b"lock", None), [])
+
+
+@pytest.mark.parametrize("overwrite", [False, True])
+def test_a_restore_deletes_nothing_and_withholds_newer_values(overwrite):
+    present = {key: KeyValue(key=key, value=b"now") for key in (b"newer", b"same", b"surplus")}
+    rows = (("ended", b"", 8), ("held", b"", 7), ("newer", b"", 0), ("same", b"now", 0))
+    archived = [Item(key, value, 2, 2, 1, lease) for key, value, lease in rows]
+    held, newer = Change(b"held", b"", 7, None), Change(b"newer", b"", 0, present[b"newer"])
+    changes, withheld = ([held, newer], []) if overwrite else ([held], [newer])
+    assert plan_restore(archived, present, {0, 7}, overwrite=overwrite) == (changes, withheld, 1, (b"ended",))
 
 
 @pytest.mark.parametrize(("count", "lengths"), [(0, []), (128, [128]), (129, [128, 1]), (256, [128, 128])])
