@@ -208,7 +208,7 @@ def _mapping(items: list[tuple[object, int]]) -> _Pairs:
         if isinstance(name, str | bytes):
             pairs.append((name, "<<" if value is _MERGE else value, line))
             continue
-        merged = value if type(value) is list else [value]
+        merged: list[Any] = value if type(value) is list else [value]
         if name is not _MERGE or not all(isinstance(each, _Pairs) for each in merged):
             raise _Fault(line, "a key must be a text: put it in quotes")
         defaults += merged

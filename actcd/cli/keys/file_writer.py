@@ -24,7 +24,7 @@ KEY_FIELD: Final = "key_base64"
 VALUE_FIELD: Final = "value_base64"
 """JSON has no bytes, so an object with these fields takes the place of such a value."""
 
-_PLAIN: Final = re.compile(rb"(?!(?i:y|n|yes|no|on|off|true|false|null)\Z)[A-Za-z/](?:[ :]?[\w./@=+-])*+")
+_PLAIN: Final = re.compile(rb"(?!(?i:y|n|yes|no|on|off|true|false|null)\Z)(?=[A-Za-z/])(?:[ :]?[\w./@=+-]++)++")
 _LINE: Final = re.compile(rb"[^\n]*\n|[^\n]+")
 _SIMPLE_KEY_BYTES_MAX: Final = 1000
 """A key of more than 1,024 characters needs a question mark."""

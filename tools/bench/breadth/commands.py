@@ -73,20 +73,21 @@ def export_and_import(lab: Lab) -> Iterator[Figure]:
     """The baselines are etcdctl's get of all keys as JSON, and for the import of new keys, its make-mirror."""
     source, target, prefix = lab.filled(), lab.member(), PREFIX.decode()
     get = lab.ctl(source, "get", "--prefix", prefix, "-w", "json")
-    exported = b""
     for form in ("json", "yaml"):
         export = lab.ctl(source, "export", prefix, "-w", form) if lab.is_ours else get
         yield Figure(f"export of n as {form} (get)", command_ms(export))
         exported = lab.spawn(export, subprocess.PIPE).communicate()[0]
         again = lab.ctl(source, "import", "-", f"--prefix={prefix}", "--prune", "--yes") if lab.is_ours else get
         yield Figure(f"import of n unchanged keys as {form} (get)", command_ms(again, exported))
+    source.write(lab.data.puts(lab.n // 20, (part := f"{prefix}part/").encode()))
     if lab.is_ours:
+        exported = lab.spawn(lab.ctl(source, "export", part), subprocess.PIPE).communicate()[0]
         used_ms = command_ms(lab.ctl(target, "import", "-", "--yes"), exported)
     else:
-        process = Process(lab.spawn(lab.ctl(source, "make-mirror", f"--prefix={prefix}", target.address)).pid)
-        target.wait_for_keys(PREFIX, lab.n)
+        process = Process(lab.spawn(lab.ctl(source, "make-mirror", f"--prefix={part}", target.address)).pid)
+        target.wait_for_keys(part.encode(), lab.n // 20)
         used_ms = process.used_ms
-    yield Figure("import of n new keys (make-mirror)", used_ms)
+    yield Figure("import of n/20 new keys (make-mirror)", used_ms)
 
 
 def data_directories(lab: Lab) -> Iterator[Figure]:
