@@ -69,6 +69,27 @@ def mirror(lab: Lab) -> Iterator[Figure]:
     yield Figure("n/5 changes", process.used_ms - before_ms)
 
 
+def export_and_import(lab: Lab) -> Iterator[Figure]:
+    """The baselines are etcdctl's get of all keys as JSON, and for the import of new keys, its make-mirror."""
+    source, target, prefix = lab.filled(), lab.member(), PREFIX.decode()
+    get = lab.ctl(source, "get", "--prefix", prefix, "-w", "json")
+    for form in ("json", "yaml"):
+        export = lab.ctl(source, "export", prefix, "-w", form) if lab.is_ours else get
+        yield Figure(f"export of n as {form} (get)", command_ms(export))
+        exported = lab.spawn(export, subprocess.PIPE).communicate()[0]
+        again = lab.ctl(source, "import", "-", f"--prefix={prefix}", "--prune", "--yes") if lab.is_ours else get
+        yield Figure(f"import of n unchanged keys as {form} (get)", command_ms(again, exported))
+    source.write(lab.data.puts(lab.n // 20, (part := f"{prefix}part/").encode()))
+    if lab.is_ours:
+        exported = lab.spawn(lab.ctl(source, "export", part), subprocess.PIPE).communicate()[0]
+        used_ms = command_ms(lab.ctl(target, "import", "-", "--yes"), exported)
+    else:
+        process = Process(lab.spawn(lab.ctl(source, "make-mirror", f"--prefix={part}", target.address)).pid)
+        target.wait_for_keys(part.encode(), lab.n // 20)
+        used_ms = process.used_ms
+    yield Figure("import of n/20 new keys (make-mirror)", used_ms)
+
+
 def data_directories(lab: Lab) -> Iterator[Figure]:
     """The baseline of migrate is etcdutl's defrag, which also rewrites a store."""
     member = lab.filled()
@@ -84,4 +105,4 @@ def data_directories(lab: Lab) -> Iterator[Figure]:
         yield Figure(f"migrate --to {program}", command_ms(migrate if lab.is_ours else defrag))
 
 
-ROWS: Final = (short_commands, long_commands, mirror, data_directories)
+ROWS: Final = (short_commands, long_commands, mirror, export_and_import, data_directories)
