@@ -61,6 +61,7 @@ ROWS = (
     Row("export /shop/", '^/shop/tea: "3"$'),
     Row('import - --yes <<< "/shop/imported: $RANDOM$RANDOM"', "changed 1 key"),
     Row("import - --yes <<< '/bank/imported: 1'", "changed 1 key", DENIED),
+    Row("ls -l /shop/", " /shop/tea$"),
     Row("du /shop/", "/shop/"),
     Row("top --cluster --interval 200ms", "(?i)requests", DENIED, lasts=True),
     Row("status --cluster", "true"),

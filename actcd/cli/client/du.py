@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.cli.client.du_sources import DENIED, Counted, count_running, count_stopped
 from actcd.cli.client.errors import EXIT_INTERRUPTED, CallError, CommandError
 from actcd.cli.client.options import HEX, client_of
-from actcd.cli.client.usage_output import FORMAT, SEPARATOR, SHARED, bar, key_text, put_text
+from actcd.cli.client.usage_output import FORMAT, SEPARATOR, SHARED, bar, name_text, put_text
 from actcd.cli.command import BadArguments, Command, Word
 from actcd.cli.option import number_option, text_option
 from actcd.cli.signals import interruptible
@@ -93,7 +93,7 @@ def lines(counted: Counted, *, as_hex: bool = False) -> Iterator[str]:
     total, prefixes, keys = counted.usage
 
     def name(usage: Usage) -> str:
-        return shortened(key_text(usage.name, as_hex=as_hex), _NAME_LENGTH_MAX)
+        return shortened(name_text(usage.name, as_hex=as_hex), _NAME_LENGTH_MAX)
 
     def row(usage: Usage, count: str, label: str) -> str:
         history = human_size(usage.history_bytes) if counted.has_history else "?"

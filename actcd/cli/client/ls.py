@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.kv import CONSISTENCY, REVISION
 from actcd.cli.client.options import HEX, client_of
-from actcd.cli.client.usage_output import FORMAT, SEPARATOR, SHARED, key_text, put_text
+from actcd.cli.client.usage_output import FORMAT, SEPARATOR, SHARED, name_text, put_text
 from actcd.cli.command import Command, Word
 from actcd.cli.option import switch
 from actcd.client.items import interval
@@ -46,7 +46,7 @@ def _ls(given: Invocation) -> None:
                 objects += (_fields(name, kv, is_long=is_long) for name, kv in children)
             elif children:
                 for name, kv in children:
-                    text = key_text(name, as_hex=as_hex)
+                    text = name_text(name, as_hex=as_hex)
                     lines.append(_row(text, kv) if is_long else text)
                 put_text("\n".join(lines))
                 lines = []

@@ -23,7 +23,7 @@ def _read_separator(text: str) -> str:
 SEPARATOR = Option("separator", _read_separator, "/", "The text with which a prefix ends")
 
 
-def key_text(key: bytes, *, as_hex: bool) -> str:
+def name_text(key: bytes, *, as_hex: bool) -> str:
     """Return *key* as printable text in one line."""
     return "".join(f"\\x{byte:02x}" for byte in key) if as_hex else printable_key(key)
 

@@ -22,12 +22,7 @@ from actcd.core.printable import printable
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_FAST_LOADER: Final = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
-_ONLY_OF_LIBYAML: Final = (
-    "found invalid Unicode character escape code",
-    "found a tab character where an indentation space is expected",
-)
-r"""Errors for texts that PyYAML's slow parser reads: `\udcff` for a byte, and a block that begins with a tab."""
+_LOADER: Final = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
 _JSON_START: Final = re.compile(r'\s*\{\s*"')
 _TAG: Final = "tag:yaml.org,2002:"
 _NULLS: Final = frozenset(("", "~", "null", "Null", "NULL"))
@@ -69,13 +64,13 @@ class _Fault(Exception):
         self.problem = problem
 
 
-def read_key_file(content: bytes, name: str, *, has_strict_json: bool = True) -> KeyFile:
+def read_key_file(content: bytes, name: str) -> KeyFile:
     """Return the keys and values in *content*. Raises BadKeyFile, which calls the file *name*.
 
-    With *has_strict_json*, a file that begins like JSON must be valid JSON. YAML would take its comments for keys.
+    A file that begins like JSON must be valid JSON. YAML would take its comments for keys.
     """
     try:
-        return _read(_decoded(content), has_strict_json)
+        return _read(_decoded(content))
     except _Fault as fault:
         raise BadKeyFile(f"{place(name, fault.line)}: {fault.problem}") from None
 
@@ -92,12 +87,12 @@ def _decoded(content: bytes) -> str:
         raise _Fault(content.count(b"\n", 0, error.start) + 1, "it is not UTF-8 text, or is cut off") from None
 
 
-def _read(text: str, has_strict_json: bool) -> KeyFile:
+def _read(text: str) -> KeyFile:
     try:
         root = json.loads(text, object_pairs_hook=_json_pairs, parse_int=str, parse_float=str, parse_constant=str)
         may_be_cut = False
     except (ValueError, RecursionError) as error:
-        if has_strict_json and isinstance(error, json.JSONDecodeError) and _JSON_START.match(text):
+        if isinstance(error, json.JSONDecodeError) and _JSON_START.match(text):
             problem = f"{error.msg.removesuffix(' at')} at column {error.colno}"
             raise _Fault(error.lineno, f"the JSON is invalid or cut off: {problem}") from None
         is_export = _check_marks(text)
@@ -128,18 +123,13 @@ def _check_marks(text: str) -> bool:
 
 def _yaml_root(text: str) -> object:
     try:
-        try:
-            return _document(yaml.parse(text, _FAST_LOADER))
-        except yaml.MarkedYAMLError as error:
-            if error.problem not in _ONLY_OF_LIBYAML:
-                raise
-        return _document(yaml.parse(text, yaml.BaseLoader))
+        return _document(yaml.parse(text, _LOADER))
     except yaml.MarkedYAMLError as error:
         raise _syntax_fault(error, text) from None
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, text.find(chr(error.character))) + 1
         raise _Fault(line, f"the character U+{error.character:04X} must be written as an escape") from None
-    except (ValueError, OverflowError) as error:  # of an escape beyond Unicode
+    except (ValueError, OverflowError) as error:  # of an escape beyond Unicode, in PyYAML without libyaml
         raise _Fault(0, f"an escape is invalid: {error}") from None
 
 

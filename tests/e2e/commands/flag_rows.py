@@ -102,6 +102,7 @@ REQUESTS = [
         pattern=r'RangeStream\(key: "k" serializable: true\)',
         needs=["--endpoints", "--consistency", "--stream"],
     ),
+    Row("ls k --endpoints={echo} --consistency=s", pattern="serializable: true", needs=["--consistency"]),
     Row("get k/ --prefix --stream", pattern="^k/a 2 k/b 3 k/c 1$", needs=["--prefix"]),
     Row(
         "put {new}/a 1",

@@ -61,6 +61,7 @@ WITHOUT_ROW = {
         "export --write-out --rev --leased",
         "import --prefix --dest-prefix --no-dest-prefix --prune --leased --yes --dry-run",
     ),
+    "e2e/commands/test_usage.py": ("ls --long --separator --rev",),
     "e2e/commands/test_lasting.py": ("lock --stop-on-loss",),
     "e2e/commands/test_mirror.py": ("make-mirror --surplus-keys",),
     "e2e/commands/test_scripts.py": ("get --discovery-srv --discovery-srv-name --insecure-discovery",),
