@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 GROUPS: Final = {
-    "Keys": "put get del watch txn lease lock elect",
+    "Keys": "put get del ls watch txn lease lock elect",
     "State and load": "status endpoint du top",
     "Cluster": "cluster member move-leader downgrade",
     "Maintenance": "check-config compaction defrag alarm",
-    "Backups": "snapshot archive make-mirror",
+    "Backups": "snapshot archive export import make-mirror",
     "Access": "cert auth user role",
     "Data at rest": "migrate hashkv dump-db dump-log",
     "Proxies": "gateway grpc-proxy",
