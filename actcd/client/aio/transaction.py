@@ -26,9 +26,8 @@ ATTEMPTS_MAX: Final = 1000
 class AsyncTransaction:
     """One attempt.  All reads show one revision, and the writes before them; other clients see all writes or none."""
 
-    def __init__(self, connections: Connections, attempts: Attempts) -> None:
+    def __init__(self, connections: Connections) -> None:
         self._connections = connections
-        self._attempts = attempts
         self._revision = 0
         self._first_read = Lock()
         """Concurrent reads wait for the first one, which determines the revision."""
@@ -41,29 +40,18 @@ class AsyncTransaction:
         if name not in self._written:
             async with self._first_read:
                 if not self._revision:
-                    await self._fetch_first(name)
+                    await self._fetch(name)
             if name not in self._read:
-                self._read[name], _ = await self._fetch(name)
+                await self._fetch(name)
         if name in self._written:  # also by another task meanwhile
             put = self._written[name]
             return None if put is None else Item(decode(name), put.value, 0, 0, 0, put.lease)
         return self._read[name]
 
-    async def _fetch_first(self, name: bytes) -> None:
-        revision = 0
-
-        async def read() -> Item | None:
-            nonlocal revision
-            item, revision = await self._fetch(name)
-            return item
-
-        self._read[name] = await self._attempts.read_first(read)
-        self._revision = revision
-
-    async def _fetch(self, name: bytes) -> tuple[Item | None, int]:
-        """Return the item, and the store's revision."""
+    async def _fetch(self, name: bytes) -> None:
         answer = await self._connections.call(RANGE, rpc.RangeRequest(key=name, revision=self._revision), name)
-        return item_of(answer.kvs[0]) if answer.kvs else None, answer.header.revision
+        self._revision = self._revision or answer.header.revision
+        self._read[name] = item_of(answer.kvs[0]) if answer.kvs else None
 
     def put(self, key: Text, value: Value, *, lease: SupportsIndex | None = 0) -> None:
         """Put *value*, once the function has returned."""
@@ -94,7 +82,7 @@ async def run[T](connections: Connections, function: Callable[[AsyncTransaction]
     """Run *function* until its transaction succeeds; return its result."""
     attempts = Attempts(connections.calls, connections.updates)
     for _ in range(ATTEMPTS_MAX):
-        attempt = AsyncTransaction(connections, attempts)
+        attempt = AsyncTransaction(connections)
         try:
             result = await function(attempt)
         except Compacted:

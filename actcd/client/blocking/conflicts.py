@@ -1,8 +1,9 @@
 # Generated from actcd/client/aio/conflicts.py by `make generate`; do not edit.
 """The pacing of updates and software transactions after conflicts, so that few attempts are wasted.
 
-Clients know nothing of each other, so they pause for a random time.  The threads of one client also line up for a key
-on which they have met a conflict.  Neither is needed for correctness, so no wait is without a limit.
+The threads of one client line up for a key on which they have met a conflict.  Clients know nothing of each other, so
+they pause for a random time, but only after every second conflict: most are single, and the attempt right after one has
+the best chance.  Neither is needed for correctness, so no wait is without a limit.
 """
 
 from __future__ import annotations
@@ -17,17 +18,12 @@ from actcd.client.durations import seconds_of
 from actcd.client.forks import note_fork, notice_fork
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from actcd.client.blocking.caller import Caller
     from actcd.client.durations import Duration
-    from actcd.client.items import Item
 
-PAUSE_FACTORS: Final = (64, 256)
-"""The longest pause after the first conflict and after each later one, in durations of an attempt."""
-PAUSE_S_MAX: Final = 4.0
-POLL_S_MAX: Final = 0.1
-"""Longest time for which the first read after a pause is repeated."""
+PAUSE_FACTORS: Final = (2, 16, 64, 64, 64)
+"""The longest of each pause, in durations of an attempt.  An update that has lost more often makes none."""
+PAUSE_S_MAX: Final = 1.0
 PATIENCE_S: Final = 1.0
 """Seconds by which an attempt may exceed twice the duration of earlier ones, before others stop waiting for it."""
 
@@ -39,7 +35,7 @@ class WaitingList:
         self.waiters: list[Signal] = []
         self.attempt_s_max = 0.0
         self.began_s = now()
-        """When the attempt of the first thread has begun, or will begin after its pause."""
+        """When the first thread has become that.  It makes at most two attempts in a row."""
 
     @property
     def overdue_s(self) -> float:
@@ -59,8 +55,6 @@ class WaitingLists:
         self.by_key: dict[bytes, WaitingList] = {}
         self.threads: set[object] = set()
         """The threads on any list."""
-        self.last_success = (b"", 0.0)
-        """The key and the time of the client's last successful update."""
         self._lock = threading.RLock()
 
     def join(self, key: bytes, waiter: Signal) -> WaitingList:
@@ -99,7 +93,6 @@ class Attempts:
         self._limit_s = math.inf if timeout is None else seconds_of(timeout)
         self._place: tuple[WaitingList, Signal, object] | None = None
         self._conflicts_count = 0
-        self._poll_s = 0.0
         self._began_s = now()
 
     def begin(self) -> None:
@@ -108,33 +101,19 @@ class Attempts:
             self._line_up(0.0)
             self._began_s = now()
 
-    def read_first(self, read: Callable[[], Item | None]) -> Item | None:
-        """Return the result of an attempt's first *read*, which after a pause is repeated until the key changes.
-
-        A client that updates the key in a loop begins right after its last write.  It would nearly always beat an
-        attempt that begins at a random time.
-        """
-        item = first = read()
-        if self._poll_s:
-            until_s, self._poll_s = now() + self._poll_s, 0.0
-            while item == first and now() < until_s:
-                self._began_s = now()
-                item = read()
-        return item
-
-    def after_conflict(self) -> None:
-        """Wait until the next attempt has a fair chance; raises Closed."""
-        attempt_s = now() - self._began_s
-        # Without a place, the conflict was probably with the threads on the list, and waiting for them is enough.
-        if self._place is not None or not self._line_up(attempt_s):
-            self._pause(attempt_s)
+    def after_conflict(self) -> bool:
+        """Wait until the next attempt has a fair chance, and return whether there was a wait; raises Closed."""
+        attempt_s, has_waited = now() - self._began_s, False
+        pauses_count, is_second = divmod(self._conflicts_count, 2)
+        self._conflicts_count += 1
+        if is_second:
             self.end()
-            self._line_up(attempt_s)
+            if has_waited := pauses_count < len(PAUSE_FACTORS):
+                longest_s = min(PAUSE_FACTORS[pauses_count] * attempt_s, PAUSE_S_MAX, self._limit_s)
+                self._caller.pause((2 * jitter() - 1) * longest_s, math.inf)
+        has_waited |= self._line_up(attempt_s)
         self._began_s = now()
-
-    def succeed(self) -> None:
-        """Record the success of the present attempt."""
-        self._lists.last_success = (self._key, now())
+        return has_waited
 
     def end(self) -> None:
         """Let the next thread begin."""
@@ -142,22 +121,10 @@ class Attempts:
             self._lists.leave(self._key, *self._place[1:])
             self._place = None
 
-    def _pause(self, attempt_s: float) -> None:
-        key, succeeded_s = self._lists.last_success
-        if key == self._key and succeeded_s > self._began_s:  # the rival has the same client, and will line up
-            return
-        factor = PAUSE_FACTORS[min(self._conflicts_count, len(PAUSE_FACTORS) - 1)]
-        self._conflicts_count += 1
-        self._poll_s = min(2 * attempt_s, POLL_S_MAX)
-        pause_s = (2 * jitter() - 1) * min(factor * attempt_s, PAUSE_S_MAX, self._limit_s)
-        if self._place is not None and self._place[0].waiters[:1] == [self._place[1]]:
-            self._place[0].began_s = now() + pause_s
-        self._caller.pause(pause_s, math.inf)
-
     def _line_up(self, attempt_s: float) -> bool:
         """Join the key's list, and return whether this thread has waited for others.
 
-        A thread that is on a list already has been called by its own function, and would wait for itself.
+        A thread that is on a list keeps its place.  If its own function has called it, it would wait for itself.
         """
         notice_fork()
         if not self._key or current() in self._lists.threads:

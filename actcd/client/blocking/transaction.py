@@ -27,9 +27,8 @@ ATTEMPTS_MAX: Final = 1000
 class Transaction:
     """One attempt.  All reads show one revision, and the writes before them; other clients see all writes or none."""
 
-    def __init__(self, connections: Connections, attempts: Attempts) -> None:
+    def __init__(self, connections: Connections) -> None:
         self._connections = connections
-        self._attempts = attempts
         self._revision = 0
         self._first_read = Lock()
         """Concurrent reads wait for the first one, which determines the revision."""
@@ -42,29 +41,18 @@ class Transaction:
         if name not in self._written:
             with self._first_read:
                 if not self._revision:
-                    self._fetch_first(name)
+                    self._fetch(name)
             if name not in self._read:
-                self._read[name], _ = self._fetch(name)
+                self._fetch(name)
         if name in self._written:  # also by another thread meanwhile
             put = self._written[name]
             return None if put is None else Item(decode(name), put.value, 0, 0, 0, put.lease)
         return self._read[name]
 
-    def _fetch_first(self, name: bytes) -> None:
-        revision = 0
-
-        def read() -> Item | None:
-            nonlocal revision
-            item, revision = self._fetch(name)
-            return item
-
-        self._read[name] = self._attempts.read_first(read)
-        self._revision = revision
-
-    def _fetch(self, name: bytes) -> tuple[Item | None, int]:
-        """Return the item, and the store's revision."""
+    def _fetch(self, name: bytes) -> None:
         answer = self._connections.call(RANGE, rpc.RangeRequest(key=name, revision=self._revision), name)
-        return item_of(answer.kvs[0]) if answer.kvs else None, answer.header.revision
+        self._revision = self._revision or answer.header.revision
+        self._read[name] = item_of(answer.kvs[0]) if answer.kvs else None
 
     def put(self, key: Text, value: Value, *, lease: SupportsIndex | None = 0) -> None:
         """Put *value*, once the function has returned."""
@@ -95,7 +83,7 @@ def run[T](connections: Connections, function: Callable[[Transaction], T]) -> T:
     """Run *function* until its transaction succeeds; return its result."""
     attempts = Attempts(connections.calls, connections.updates)
     for _ in range(ATTEMPTS_MAX):
-        attempt = Transaction(connections, attempts)
+        attempt = Transaction(connections)
         try:
             result = function(attempt)
         except Compacted:

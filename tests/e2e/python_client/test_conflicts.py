@@ -3,12 +3,11 @@
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import contextmanager
 
 import pytest
 
 from actcd.client import AsyncClient, Client, Closed
-from actcd.client.blocking.connections import Connections
 from tests.e2e.harness import wait_for
 from tests.e2e.python_client.waiting import WAIT_S
 
@@ -70,84 +69,58 @@ def waiters_count(client, key):
 
 
 @pytest.mark.usefixtures("patient")
-def test_threads_of_one_client_need_at_most_two_attempts(shared):
+def test_threads_of_one_client_need_fewer_than_three_attempts(shared):
     counter = Counter()
     with ThreadPoolExecutor(THREADS) as pool:
         values = list(pool.map(lambda _: shared.update("k", counter), range(3 * THREADS)))
     assert sorted(values) == [*range(1, 3 * THREADS + 1)]
-    assert len(counter.attempts) < 2 * len(values)
+    assert len(counter.attempts) < 3 * len(values)
     assert (shared._connections.updates.by_key, shared._connections.updates.threads) == ({}, set())
 
 
 @pytest.mark.usefixtures("patient", "shared")
-def test_tasks_of_one_client_need_at_most_two_attempts(member):
+def test_tasks_of_one_client_need_fewer_than_three_attempts(member):
     async def main():
         async with AsyncClient(member.endpoint, timeout=WAIT_S) as client:
             return await asyncio.gather(*(client.update("k", counter) for _ in range(THREADS)))
 
     counter = Counter()
     assert sorted(asyncio.run(main())) == [*range(1, THREADS + 1)]
-    assert len(counter.attempts) < 2 * THREADS
-
-
-@pytest.mark.extended
-@pytest.mark.usefixtures("shared")
-@pytest.mark.parametrize("is_transaction", [False, True])
-def test_separate_clients_need_fewer_than_three_attempts(member, is_transaction):
-    def count(client):
-        for _ in range(5):
-            if is_transaction:
-                client.transaction(lambda attempt: attempt.put("k", counter((it := attempt.get("k")) and it.value)))
-            else:
-                client.update("k", counter)
-
-    counter = Counter()
-    with ExitStack() as stack, ThreadPoolExecutor(THREADS) as pool:
-        clients = [stack.enter_context(Client(member.endpoint, timeout=WAIT_S)) for _ in range(THREADS)]
-        list(pool.map(count, clients))
-        assert int(clients[0].get("k").value) == 5 * THREADS
-    assert len(counter.attempts) < 3 * 5 * THREADS
+    assert len(counter.attempts) < 3 * THREADS
 
 
 @pytest.mark.parametrize("is_transaction", [False, True])
-def test_after_a_conflict_the_next_attempt_pauses_and_follows_a_write(shared, monkeypatch, is_transaction):
-    """The rival writes during the first attempt, and after the third read."""
-    reads, pauses, seen, call = [], [], [], Connections.call
-
-    def reading(self, method, request, *arguments):
-        answer = call(self, method, request, *arguments)
-        if not method.may_write:
-            reads.append(None)
-            if len(reads) in {1, 3}:
-                shared.put("k", len(reads))
-        return answer
+def test_every_second_conflict_is_followed_by_a_longer_pause_until_there_were_five(shared, monkeypatch, is_transaction):
+    """Each attempt takes 1/32 s, and each pause is as long as it can be."""
+    seen, pauses = [], {}
 
     def change(old):
         seen.append(old)
+        if len(seen) < 14:
+            shared.put("k", len(seen))
         return "mine"
 
-    monkeypatch.setattr(Connections, "call", reading)
-    monkeypatch.setattr("actcd.client.blocking.conflicts.now", lambda: len(reads) / 1000)
-    monkeypatch.setattr(shared._caller, "pause", lambda pause_s, _: pauses.append(pause_s))
+    def pause(pause_s, _):
+        pauses[len(seen)] = pause_s
+        shared.put("k", "after a pause")
+
+    monkeypatch.setattr("actcd.client.blocking.conflicts.now", lambda: len(seen) / 32)
+    monkeypatch.setattr("actcd.client.blocking.conflicts.jitter", lambda: 1)
+    monkeypatch.setattr(shared._caller, "pause", pause)
     if is_transaction:
         shared.transaction(lambda attempt: attempt.put("k", change((it := attempt.get("k")) and it.value)))
     else:
         shared.update("k", change)
-    assert (seen, len(pauses)) == ([None, b"3"], 1)
+    assert pauses == {2: 2 / 32, 4: 16 / 32, 6: 1, 8: 1, 10: 1}
+    assert seen[:4] == [None, b"1", b"after a pause", b"3"]
 
 
-@pytest.mark.parametrize(("rivals_key", "pauses_count"), [("k", 0), ("other", 1)])
-def test_a_conflict_with_an_update_of_the_same_client_needs_no_pause(shared, monkeypatch, rivals_key, pauses_count):
-    def change(old):
-        if old is None:
-            shared.put("k", 0)
-            shared.update(rivals_key, Counter())
-        return "mine"
-
-    pauses = []
-    monkeypatch.setattr(shared._caller, "pause", lambda pause_s, _: pauses.append(pause_s))
-    shared.update("k", change)
-    assert len(pauses) == pauses_count
+@pytest.mark.usefixtures("patient")
+def test_an_update_that_loses_twice_lets_the_others_of_its_client_pass(shared):
+    with ThreadPoolExecutor(1) as pool, first_on_the_list(shared, "k", lambda: shared.put("k", 5)) as losing:
+        waiting = pool.submit(shared.update, "k", Counter())
+        wait_for(lambda: waiters_count(shared, b"k") == 2, WAIT_S, "the update waits")
+    assert (waiting.result(), losing.result(), shared.get("k").text) == (6, 0, "0")
 
 
 @pytest.mark.usefixtures("patient")
@@ -176,7 +149,7 @@ def test_nested_updates_do_not_wait(shared):
 def test_an_update_stops_waiting_for_a_function_that_hangs(shared, monkeypatch, patience_s, timeout):
     monkeypatch.setattr("actcd.client.blocking.conflicts.PATIENCE_S", patience_s)
     monkeypatch.setattr(shared, "get", lambda key, **_: Client.get(shared, key))  # the timeout is only for the wait
-    monkeypatch.setattr(shared, "txn", lambda when, then, **_: Client.txn(shared, when=when, then=then))
+    monkeypatch.setattr(shared, "txn", lambda timeout, **parts: Client.txn(shared, **parts))
     with first_on_the_list(shared, "k") as updating:
         assert shared.update("k", Counter(), timeout=timeout) == 1
     assert updating.result() == 0
