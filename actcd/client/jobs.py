@@ -18,16 +18,13 @@ from actcd.client.recipes import created_at, take_key
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Iterator, Sequence
 
     from actcd.proto.kv_pb2 import KeyValue
 
 _HELD: Final = b".held/"
-PRIORITY_MAX: Final = 0xFFFF
-FAILED_PRIORITY_MAX: Final = 99_999
-"""The priorities above PRIORITY_MAX are for values that keep failing, and count their earlier attempts."""
-ATTEMPTS_IN_PLACE_MAX: Final = 3
-"""Attempts after which a failed value leaves its place in a priority queue, so that it does not block the others."""
+COPIES_BYTES_MAX: Final = 64 << 10
+"""Size of the values from which on one transaction tries no further ones."""
 
 
 def marker_of(key: bytes) -> bytes:
@@ -48,7 +45,6 @@ class Taken(NamedTuple):
 
     kv: KeyValue
     revision: int
-    attempt: int
 
     @property
     def is_held(self) -> rpc.Compare:
@@ -69,37 +65,70 @@ class Taken(NamedTuple):
         found = {kv.create_revision for response in refusal.responses for kv in response.response_range.kvs}
         return self.kv.create_revision in found or self.revision in found
 
-    def demotion(self, prefix: bytes) -> rpc.TxnRequest | None:
-        """Return the transaction that moves a failed value behind all priorities; None if it keeps its place."""
-        if self.attempt < ATTEMPTS_IN_PLACE_MAX:
+
+def first_of(requests: Sequence[rpc.TxnRequest]) -> rpc.TxnRequest:
+    """Return a transaction that makes the first of *requests* whose conditions hold.
+
+    Consumers that have read the same values then get one each, instead of all trying each value in turn.
+    """
+    whole = last = rpc.TxnRequest()
+    last.CopyFrom(requests[0])
+    for request in requests[1:]:
+        last = last.failure.add().request_txn
+        last.CopyFrom(request)
+    return whole
+
+
+def success_in(answer: rpc.TxnResponse) -> tuple[int, rpc.TxnResponse] | None:
+    """Return the position and the response of the request that first_of() has made, or None."""
+    position = 0
+    while not answer.succeeded:
+        if not answer.responses:
             return None
-        key = prefix + b"%05d/%016d" % (min(PRIORITY_MAX + self.attempt, FAILED_PRIORITY_MAX), self.revision)
-        request = self.acknowledgement()
-        request.compare.append(created_at(key, 0))
-        request.success.add(request_put=rpc.PutRequest(key=key, value=self.kv.value, lease=self.kv.lease))
-        return request
+        position, answer = position + 1, answer.responses[0].response_txn
+    return position, answer
 
 
-def marking(kv: KeyValue, lease_id: int, copy: bytes) -> rpc.TxnRequest:
-    """Return the transaction that takes a value if it is unchanged and has no marker, or else reads its marker."""
-    marker = marker_of(kv.key)
-    unchanged = rpc.Compare(key=kv.key, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL, mod_revision=kv.mod_revision)
-    puts = [
-        rpc.PutRequest(key=kv.key, ignore_value=True, ignore_lease=True),
-        rpc.PutRequest(key=marker, value=copy, lease=lease_id),
-    ]
-    return rpc.TxnRequest(
-        compare=[unchanged, created_at(marker, 0)],
-        success=[rpc.RequestOp(request_put=put) for put in puts],
-        failure=[rpc.RequestOp(request_range=rpc.RangeRequest(key=marker))],
-    )
+def still_free(candidates: Sequence[KeyValue], read: rpc.TxnResponse) -> list[KeyValue]:
+    """Return the first *candidates* that are unchanged in *read*, with their values."""
+    found: list[KeyValue] = []
+    size_bytes = 0
+    for candidate, response in zip(candidates, read.responses, strict=True):
+        for kv in response.response_range.kvs:
+            if kv.mod_revision == candidate.mod_revision:
+                size_bytes += len(kv.value)
+                if found and size_bytes > COPIES_BYTES_MAX:
+                    return found
+                found.append(kv)
+    return found
 
 
-def marked_at(answer: rpc.TxnResponse, lease_id: int) -> int:
-    """Return the revision at which marking() has taken the value, even if it was sent twice; 0 if it has not."""
+def marking(kvs: Sequence[KeyValue], lease_id: int, *, copies: bool = True) -> rpc.TxnRequest:
+    """Return the transaction that takes the first of *kvs* that is unchanged and has no marker.
+
+    If it is sent again, it finds a marker with its lease, and reads the markers instead of taking a second value.
+    """
+    request, takes = rpc.TxnRequest(), []
+    for kv in kvs:
+        marker = marker_of(kv.key)
+        request.compare.add(key=marker, target=rpc.Compare.LEASE, result=rpc.Compare.NOT_EQUAL, lease=lease_id)
+        request.failure.add(request_range=rpc.RangeRequest(key=marker))
+        take = rpc.TxnRequest(compare=[created_at(marker, 0)])
+        take.compare.add(key=kv.key, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL, mod_revision=kv.mod_revision)
+        take.success.add(request_put=rpc.PutRequest(key=kv.key, ignore_value=True, ignore_lease=True))
+        take.success.add(request_put=rpc.PutRequest(key=marker, value=kv.value if copies else b"", lease=lease_id))
+        takes.append(take)
+    request.success.add(request_txn=first_of(takes))
+    return request
+
+
+def taken_by(answer: rpc.TxnResponse, kvs: Sequence[KeyValue], lease_id: int) -> Taken | None:
+    """Return the value that marking() has taken, even if it was sent twice."""
     if answer.succeeded:
-        return answer.header.revision
-    return next((kv.create_revision for kv in answer.responses[0].response_range.kvs if kv.lease == lease_id), 0)
+        success = success_in(answer.responses[0].response_txn)
+        return None if success is None else Taken(kvs[success[0]], answer.header.revision)
+    markers = zip(kvs, (response.response_range.kvs for response in answer.responses), strict=True)
+    return next(Taken(kv, each.create_revision) for kv, found in markers for each in found if each.lease == lease_id)
 
 
 def free_values(answer: rpc.RangeResponse, is_value: Callable[[bytes], bool]) -> Iterator[KeyValue]:
@@ -148,7 +177,7 @@ class Job:
     @property
     def attempt(self) -> int:
         """How often the value has been taken, including this time."""
-        return self._taken.attempt
+        return self._taken.kv.version
 
     @property
     def revision(self) -> int:

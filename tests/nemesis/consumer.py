@@ -23,7 +23,7 @@ WORKERS: Final = 3
 WORK_S: Final = (0, 0, 0.1, 0.1, 0.3, 1.5)
 POISON_SHARE: Final = 1 / 25
 POISON_ATTEMPTS: Final = 5
-"""Such jobs fail this often, so that they leave their place in a priority queue."""
+"""Such jobs fail this often, so that they stay held until their leases expire."""
 
 
 class WorkError(Exception):

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple, overload
 
 from actcd.client.blocking.taking import FINISH_S_MAX, Taking
 from actcd.client.cursor import Watched
-from actcd.client.errors import Compacted, PermissionDenied
+from actcd.client.errors import Compacted, PermissionDenied, RequestTooLarge
 from actcd.client.items import encode, name_of
-from actcd.client.jobs import PRIORITY_MAX, free_values, is_marker, marker_of
+from actcd.client.jobs import first_of, free_values, is_marker, marker_of, success_in
 from actcd.client.recipes import create, last_key, next_in_sequence, numbered, sequence_guard, take_key
 from actcd.proto import rpc_pb2 as rpc
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from actcd.client.drivers.blocking import Shielded
     from actcd.client.durations import Duration
     from actcd.client.items import Text, Value
-    from actcd.client.jobs import Job, Taken
+    from actcd.client.jobs import Job
     from actcd.proto.kv_pb2 import KeyValue
 
 CANDIDATES_MAX = 16
@@ -111,18 +111,20 @@ class Queue:
     ) -> Taking[Job] | Taking[Job | None]:
         """Hold the first value for an ``with`` block, as a Job; None if there is none within *timeout* seconds.
 
-        The value is deleted when the block ends normally.  Another consumer gets it after an exception, or *ttl*
-        seconds after this one has died.  If that may have happened, *on_lost* is called, and the end of the block
-        raises LeaseLost.
+        The value is deleted when the block ends normally.  Another consumer gets it after an exception, from the third
+        attempt on within *ttl* seconds, as after a crash.  If that may have happened during the block, *on_lost* is
+        called, and its end raises LeaseLost.
         """
         return Taking(self, timeout, ttl, on_lost)
 
-    def _first[T](self, connections: Connections, take: Callable[[KeyValue], T | None]) -> T | None:
-        """Return the result of *take* for the first value that it succeeds with; None after the timeout."""
+    def _first[T](self, connections: Connections, take: Callable[[Sequence[KeyValue]], T | None]) -> T | None:
+        """Return the result of *take*, which takes the first of some values that it can; None after the timeout."""
         while True:
             candidates, revision = self._read_first(connections)
-            for kv in candidates:
-                if (taken := take(kv)) is not None:
+            if candidates and (taken := take(candidates[:1])) is not None:
+                return taken
+            with suppress(RequestTooLarge):  # the server allows only smaller transactions
+                if candidates[1:] and (taken := take(candidates[1:])) is not None:
                     return taken
             if not (candidates or self._wait(connections, revision)):  # with candidates, others were quicker
                 return None
@@ -171,20 +173,12 @@ class Queue:
         """Return the bounds of the *first* keys.  A value that is put or taken later has a higher revision."""
         return Head(_end_of(max(kv.key for kv in first)), first[-1].mod_revision)
 
-    def _attempt_at(self, kv: KeyValue) -> int:
-        """Return the number of the attempt that takes *kv* next."""
-        return kv.version
-
-    def _after_failure(self, taken: Taken) -> rpc.TxnRequest | None:  # noqa: ARG002 - for priorities
-        """Return the request that makes a failed value let others pass.  Here, taking it has moved it to the end."""
-        return None
-
     def _is_value(self, key: bytes) -> bool:
         return self._key_form.fullmatch(key, len(self._prefix)) is not None
 
-    def _remove(self, kv: KeyValue) -> bytes | None:
+    def _remove(self, kvs: Sequence[KeyValue]) -> bytes | None:
         shield = self._connections.calls.shield
-        return self._value_of(shield.start(partial(self._take_key, kv), self._put_back, must_finish=True))
+        return self._value_of(shield.start(partial(self._take_key, kvs), self._put_back, must_finish=True))
 
     def _value_of(self, taking: Shielded[KeyValue | None]) -> bytes | None:
         try:
@@ -194,12 +188,13 @@ class Queue:
                 self._abandoned.append(taking)
         return None if kv is None else bytes(kv.value)
 
-    def _take_key(self, kv: KeyValue) -> KeyValue | None:
+    def _take_key(self, kvs: Sequence[KeyValue]) -> KeyValue | None:
         self._connections.check_open()  # close() waits only for deletions that have begun
-        request = take_key(kv.key, kv.mod_revision)
-        request.success[0].request_delete_range.prev_kv = True
-        answer = self._connections.within(FINISH_S_MAX).txn(request, repeatable=False)
-        return answer.responses[0].response_delete_range.prev_kvs[0] if answer.succeeded else None
+        requests = [take_key(kv.key, kv.mod_revision) for kv in kvs]
+        for request in requests:
+            request.success[0].request_delete_range.prev_kv = True
+        success = success_in(self._connections.within(FINISH_S_MAX).txn(first_of(requests), repeatable=False))
+        return None if success is None else success[1].responses[0].response_delete_range.prev_kvs[0]
 
     def _put_back(self, kv: KeyValue | None) -> None:
         """Put back a value that was taken, under its former key."""
@@ -224,20 +219,13 @@ class PriorityQueue(Queue):
 
     def put(self, value: Value, priority: int = 0) -> None:
         """Add *value* behind all whose *priority*, from 0 to 65535, is lower or the same."""
-        if not 0 <= priority <= PRIORITY_MAX:
+        if not 0 <= priority <= 0xFFFF:
             raise ValueError(f"a priority is a number from 0 to 65535, not {priority}")
         self._append(self._connections, self._prefix + b"%05d" % priority, encode(value))
 
     def _head_of(self, first: Sequence[KeyValue]) -> Head:
         """Return the bounds of the *first* keys.  A later value that comes before one of them has a lower key."""
         return Head(_end_of(first[-1].key))
-
-    def _attempt_at(self, kv: KeyValue) -> int:
-        priority = int(kv.key.removeprefix(self._prefix).partition(b"/")[0])
-        return kv.version + max(priority - PRIORITY_MAX, 0)
-
-    def _after_failure(self, taken: Taken) -> rpc.TxnRequest | None:
-        return taken.demotion(self._prefix)
 
     def _append(self, connections: Connections, prefix: bytes, value: bytes) -> None:
         while True:

@@ -15,11 +15,11 @@ from actcd.client.drivers.blocking import now
 from actcd.client.drivers.blocks import entering, watched_exit
 from actcd.client.errors import EtcdError, LeaseLost, LeaseNotFound, OutcomeUnknown, RequestTooLarge
 from actcd.client.items import name_of
-from actcd.client.jobs import Job, Taken, marked_at, marking
+from actcd.client.jobs import Job, Taken, marking, still_free, taken_by
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
     from types import TracebackType
 
     from actcd.client.blocking.connections import Connections
@@ -29,13 +29,16 @@ if TYPE_CHECKING:
 
 FINISH_S_MAX: Final = 30.0
 """Longest time for removing a value, and for putting it back.  The end of the program may have to wait for both."""
+PROMPT_ATTEMPTS: Final = 3
+"""Attempts that follow each other without a pause.  After a later failure, the value is held until the lease expires,
+so that it blocks no other value, and a short outage does not use up its attempts."""
 
 
 class Taking[J: Job | None]:
     """One ``with`` block of take().
 
     It has a lease to itself, which the next block reuses only if no marker can be attached to it.  In every other case
-    the lease is revoked, which gives the value back, and stops a delayed request from taking one.
+    the lease ends, which gives the value back, and stops a delayed request from taking one.
     """
 
     def __init__(
@@ -73,37 +76,34 @@ class Taking[J: Job | None]:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         if self._taken is not None and self._process_id == getpid():
-            end = partial(self._end, self._taken, is_done=kind is None)
+            end = partial(self._end, self._taken, kind)
             self._connections.calls.shield.start(end, must_finish=True).result()
 
-    def _take(self, connections: Connections, first: KeyValue) -> Taken | None:
-        """Take the value at the key of *first*; None if another consumer was quicker."""
-        kvs = (connections.read(rpc.RangeRequest(key=first.key))).kvs
-        if not kvs or kvs[0].mod_revision != first.mod_revision:
+    def _take(self, connections: Connections, candidates: Sequence[KeyValue]) -> Taken | None:
+        """Take the first of *candidates* that no other consumer has taken meanwhile."""
+        reads = [rpc.RequestOp(request_range=rpc.RangeRequest(key=kv.key)) for kv in candidates]
+        kvs = still_free(candidates, connections.txn(rpc.TxnRequest(success=reads), repeatable=True))
+        if not kvs:
             return None
         while True:
+            self._revoke()  # that of an attempt which the server has refused
             lease = self._lease = connections.lease(self._ttl, self._on_lost)
             lease._end_when_dropped()
             lease._borrow()
-            try:
-                revision = _mark(connections, kvs[0], lease.id)
-                break
-            except LeaseNotFound:  # it was revoked while it was spare, or a restore has ended it
-                lease.close()
-        if not revision:
-            lease._give_back()
-            return None
-        return Taken(kvs[0], revision, self._queue._attempt_at(kvs[0]))
+            with suppress(LeaseNotFound):  # it was revoked while it was spare, or a restore has ended it
+                taken = _mark(connections, kvs, lease.id)
+                if taken is None:
+                    lease._give_back()
+                return taken
 
-    def _end(self, taken: Taken, *, is_done: bool) -> None:
+    def _end(self, taken: Taken, error_kind: type[BaseException] | None) -> None:
         try:
-            if is_done:
+            if error_kind is None:
                 Job(taken, self._lease).check()  # a holder that has seen the loss may have skipped its work
                 self._acknowledge(taken)
                 self._lease._give_back()
-            elif (request := self._queue._after_failure(taken)) is not None:
-                with suppress(EtcdError):  # then it keeps its place
-                    self._connections.within(0).txn(request, repeatable=True)
+            elif issubclass(error_kind, Exception) and taken.kv.version >= PROMPT_ATTEMPTS:
+                self._lease.abandon()
         finally:
             self._revoke()
 
@@ -141,10 +141,12 @@ class Taking[J: Job | None]:
             raise unknown[0]
 
 
-def _mark(connections: Connections, kv: KeyValue, lease_id: int) -> int:
-    """Return the revision at which the value was taken, or 0."""
+def _mark(connections: Connections, kvs: Sequence[KeyValue], lease_id: int) -> Taken | None:
     try:
-        answer = connections.txn(marking(kv, lease_id, kv.value), repeatable=True)
-    except RequestTooLarge:  # the value has nearly the largest size, and must not block the queue
-        answer = connections.txn(marking(kv, lease_id, b""), repeatable=True)
-    return marked_at(answer, lease_id)
+        answer = connections.txn(marking(kvs, lease_id), repeatable=True)
+    except RequestTooLarge:
+        if len(kvs) > 1:
+            raise
+        # The value has nearly the largest size, and must not block the queue.
+        answer = connections.txn(marking(kvs, lease_id, copies=False), repeatable=True)
+    return taken_by(answer, kvs, lease_id)

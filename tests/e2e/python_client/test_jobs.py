@@ -13,7 +13,8 @@ import pytest
 from actcd import Client
 from actcd.client import Closed, LeaseLost, OutcomeUnknown, Put, RequestTooLarge, Unavailable
 from actcd.client.blocking.connections import Connections
-from actcd.client.jobs import ATTEMPTS_IN_PLACE_MAX, marker_of
+from actcd.client.blocking.taking import PROMPT_ATTEMPTS
+from actcd.client.jobs import COPIES_BYTES_MAX, marker_of
 from tests.e2e.harness import wait_for
 from tests.e2e.python_client.balancers import Relay
 from tests.e2e.python_client.waiting import TTL_S, WAIT_S, watcher_count
@@ -52,6 +53,10 @@ def finish(queue, timeout=0):
         return job and (job.text, job.attempt)
 
 
+def is_read(request):
+    return all(each.HasField("request_range") for each in request.success)
+
+
 def marker(job):
     return marker_of(job.key.encode())
 
@@ -78,7 +83,7 @@ def test_after_an_exception_the_value_is_taken_again(client, queue):
     first = fail(queue)
     assert {first, finish(queue), finish(queue)} == {("a", 1), ("a", 2), ("b", 1)}
     queue.put("c")
-    assert [fail(queue) for _ in range(6)] == [("c", attempt) for attempt in range(1, 7)]
+    assert [fail(queue) for _ in range(2)] == [("c", 1), ("c", 2)]
     assert queue.get(timeout=0) == b"c"
     assert client.count(prefix="q") == 0
 
@@ -92,15 +97,65 @@ def test_a_failed_value_comes_after_those_that_were_waiting(other):
     assert [finish(queue) for _ in range(3)] == [("b", 1), ("a", 2), ("c", 1)]
 
 
-def test_values_that_keep_failing_give_way_to_all_priorities_and_to_each_other(other):
-    queue = other.priority_queue("q")
-    for value, priority in (("a", 0), ("b", 0), ("c", 65535)):
-        queue.put(value, priority)
-    in_place = range(1, ATTEMPTS_IN_PLACE_MAX + 1)
-    assert [fail(queue) for _ in range(6)] == [(value, attempt) for value in "ab" for attempt in in_place]
-    assert finish(queue) == ("c", 1)
-    assert [fail(queue) for _ in range(3)] == [("a", 4), ("b", 4), ("a", 5)]
-    assert [finish(queue) for _ in range(3)] == [("b", 5), ("a", 6), None]
+def test_a_value_that_keeps_failing_is_held_until_its_lease_ends(client, queue):
+    queue.put("a")
+    assert [fail(queue) for _ in range(PROMPT_ATTEMPTS)] == [("a", 1), ("a", 2), ("a", 3)]
+    queue.put("b")
+    assert [finish(queue) for _ in range(2)] == [("b", 1), None]
+    (lease,) = {item.lease for item in client.range(prefix="q/")} - {0}
+    assert lease not in {each.id for each in client._connections.renewer._leases.all}
+    client.revoke_lease(lease)
+    with suppress(SystemExit), queue.take(timeout=0, ttl=TTL_S):
+        raise SystemExit  # the work has not failed
+    assert finish(queue) == ("a", 5)
+
+
+@pytest.fixture
+def overtake(other, make_queue, monkeypatch):
+    """Return a function that lets a rival hold the first values between the next read of a queue and its write."""
+
+    def arrange(count, value_bytes=1):
+        def overtaken(connections, request, **options):
+            if not is_read(request):
+                monkeypatch.undo()
+                for _ in range(count):
+                    blocks.enter_context(make_queue(other).take(ttl=TTL_S))
+                monkeypatch.setattr(Connections, "txn", recorded)
+            return txn(connections, request, **options)
+
+        def recorded(connections, request, **options):
+            if not is_read(request):
+                writes.append(request)
+            return txn(connections, request, **options)
+
+        for value in b"abcde":
+            make_queue(other).put(bytes([value]) * value_bytes)
+        monkeypatch.setattr(Connections, "txn", overtaken)
+        return writes
+
+    txn, writes = Connections.txn, []
+    with ExitStack() as blocks:
+        yield arrange
+
+
+def test_an_overtaken_get_removes_the_first_free_value_with_one_more_write(other, make_queue, overtake):
+    writes = overtake(3)
+    assert (make_queue(other).get(timeout=0), len(writes)) == (b"d", 1)
+    assert make_queue(other).get(timeout=0) == b"e"
+
+
+@pytest.mark.parametrize(("excess_bytes", "tried_count"), [(0, 2), (1, 1)])
+def test_an_overtaken_take_tries_several_values_unless_they_are_large(
+    other, make_queue, overtake, excess_bytes, tried_count
+):
+    writes = overtake(2, COPIES_BYTES_MAX // 2 + excess_bytes)
+    with make_queue(other).take(ttl=TTL_S) as job:
+        assert (job.value[:1], job.attempt, [len(each.compare) for each in writes]) == (b"c", 1, [tried_count])
+
+
+def test_consumers_compete_at_a_server_that_allows_only_small_transactions(make_server):
+    with Client(make_server(settings={"max-txn-ops": 3, "unsafe-no-fsync": True}).endpoint, timeout=WAIT_S) as client:
+        test_competing_consumers_get_each_value_once(client, client.queue("q"))
 
 
 @pytest.mark.parametrize("head_keys", [3, 4])
@@ -320,11 +375,14 @@ def test_a_deletion_stays_unknown_if_another_holder_may_have_made_it(other, monk
 
 
 def test_a_take_that_fails_after_its_effect_gives_the_value_back(other, monkeypatch):
-    def unanswered(*arguments, **options):
+    def unanswered(connections, request, **options):
+        answer = txn(connections, request, **options)
+        if is_read(request):
+            return answer
         monkeypatch.undo()
-        Connections.txn(*arguments, **options)
         raise Unavailable
 
+    txn = Connections.txn
     other.queue("q").put("a")
     monkeypatch.setattr(Connections, "txn", unanswered)
     with pytest.raises(Unavailable) as kept:

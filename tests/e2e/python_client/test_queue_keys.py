@@ -51,8 +51,8 @@ def test_a_priority_queue_works_with_the_permissions_that_its_error_names(make_c
 
         queue.put("b")
         root.admin.revoke_permission("shop", prefix="__/shop/jobs/")
-        for _ in range(4):
+        for _ in range(2):
             with suppress(ZeroDivisionError), queue.take(ttl=TTL_S):
                 raise ZeroDivisionError
         with queue.take(ttl=TTL_S) as job:
-            assert (job.text, job.attempt) == ("b", 5), "a consumer needs only the queue's prefix"
+            assert (job.text, job.attempt) == ("b", 3), "a consumer needs only the queue's prefix"
