@@ -146,6 +146,17 @@ def test_a_search_reaches_the_last_key_of_its_prefix_and_no_other(browser, store
         expect(page.locator(".list li")).to_have_count(100)
 
 
+def test_a_doubled_slash_is_a_folder_as_in_ls(browser, store):
+    store.put_all([b"/shop//x", b"/shop/a"])
+    with visiting(browser, store.url("keys"), viewport=PHONE) as page:
+        expect(page.get_by_placeholder("case-sensitive")).to_be_visible()
+        expect_no_overflow(page)
+        page.get_by_role("link", name="/shop/", exact=True).click()
+        expect(page.locator(".list li a")).to_have_text(["/", "a"])
+        page.locator(".list .folder a").click()
+        expect(page.locator(".list li")).to_have_text(["x"])
+
+
 def test_a_prefix_is_deleted_only_as_it_was_counted(browser, store):
     store.put_all([b"old", b"old.", b"old0", b"old/", *(b"old/%d/k" % number for number in range(300))])
     with visiting(browser, store.url("keys/old%2f//")) as page:

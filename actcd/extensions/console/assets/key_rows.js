@@ -29,7 +29,7 @@ export async function* level(scope) {
       const { keys, more } = await names(scope, [position, end], limit);
       let folder = "";
       for (const key of keys) {
-        folder = key.slice(0, key.indexOf("/", scope.prefix.length + 1) + 1);
+        folder = key.slice(0, key.indexOf("/", scope.prefix.length || 1) + 1); // the top level shows /a/, not /
         yield folder ? { folder } : { key };
         position = folder ? after(folder) : `${key}\0`;
         if (folder) break;

@@ -54,7 +54,7 @@ export default {
       }, RELIST_MS);
     }
 
-    const wanted = h("input", { type: "search", name: "text", placeholder: "Part of a key", "aria-label": "Search below this prefix" });
+    const wanted = h("input", { type: "search", name: "text", size: 26, placeholder: "Part of a key, case-sensitive", "aria-label": "Search below this prefix, case-sensitive" });
     const moment = h("input", { name: "revision", inputmode: "numeric", pattern: "[0-9]{0,18}", size: 9, value: revision, placeholder: "now", id: "revision" });
     const following = h("button", { onclick: async () => {
       following.disabled = true;
