@@ -29,6 +29,10 @@ _NULLS: Final = frozenset(("", "~", "null", "Null", "NULL"))
 _MERGE: Final = object()
 """Stands for the name `<<`."""
 _DEPTH_MAX: Final = 20
+_SYNTAX_HINT: Final = (
+    "Check this line and the one before it: write only lines like `KEY: VALUE`, with a space after the colon, and put "
+    "a value with special characters in 'single quotes'"
+)
 _MARKS: Final = re.compile(rf"^(?:({FIRST_LINE_START})|{LAST_LINE}[ \t\r]*$)", re.MULTILINE)
 
 
@@ -49,7 +53,7 @@ class KeyFile(NamedTuple):
     entries: list[Entry]
     """In the file's order. A key may occur more than once."""
     is_blank: bool = False
-    """Whether it has only comments and space. An export of no keys has `{}`."""
+    """Whether it has only comments and space. An export of no keys is told apart by its marks."""
     may_be_cut: bool = False
     """Whether it ends within a line, and has no mark that it is whole."""
 
@@ -90,7 +94,7 @@ def _decoded(content: bytes) -> str:
 def _read(text: str) -> KeyFile:
     try:
         root = json.loads(text, object_pairs_hook=_json_pairs, parse_int=str, parse_float=str, parse_constant=str)
-        may_be_cut = False
+        is_export = may_be_cut = False
     except (ValueError, RecursionError) as error:
         if isinstance(error, json.JSONDecodeError) and _JSON_START.match(text):
             problem = f"{error.msg.removesuffix(' at')} at column {error.colno}"
@@ -102,7 +106,7 @@ def _read(text: str) -> KeyFile:
         return KeyFile([_entry(*pair) for pair in root], may_be_cut=may_be_cut)
     if root:
         raise _Fault(1, "expected keys and values, as in `/config/color: blue`")
-    return KeyFile([], is_blank=True)
+    return KeyFile([], is_blank=not is_export)
 
 
 def _json_pairs(pairs: list[tuple[str, Any]]) -> _Pairs:
@@ -138,8 +142,8 @@ def _syntax_fault(error: yaml.MarkedYAMLError, text: str) -> _Fault:
     assert mark is not None
     context = f" ({error.context} that begins in line {start.line + 1})" if start and start.line != mark.line else ""
     if mark.index >= len(text):
-        return _Fault(len(text.splitlines()), f"the file ends too early: {error.problem}{context}")
-    return _Fault(mark.line + 1, f"{error.problem} at column {mark.column + 1}{context}")
+        return _Fault(len(text.splitlines()), f"the file ends too early: {error.problem}{context}. {_SYNTAX_HINT}")
+    return _Fault(mark.line + 1, f"{error.problem} at column {mark.column + 1}{context}. {_SYNTAX_HINT}")
 
 
 def _document(events: Iterator[Any]) -> object:

@@ -33,13 +33,12 @@ _SIMPLE_KEY_BYTES_MAX: Final = 1000
 def yaml_pieces(pairs: Iterable[tuple[bytes, bytes]]) -> Iterator[str]:
     """Yield the text of a YAML file with these keys and values."""
     yield f'{FIRST_LINE_START} this file is whole if it ends with the line "{LAST_LINE}".\n'
-    name = ""
     for key, value in pairs:
         name = _scalar(key)
         if len(name.encode()) > _SIMPLE_KEY_BYTES_MAX:
             name = f"? {name}\n"
         yield f"{name}: {_lines(value) if b'\n' in value and _text(value) else _scalar(value)}\n"
-    yield f"{LAST_LINE}\n" if name else f"{{}}\n{LAST_LINE}\n"
+    yield f"{LAST_LINE}\n"
 
 
 def _scalar(data: bytes) -> str:

@@ -87,6 +87,19 @@ def test_an_export_of_nothing_is_not_blank(pieces):
     assert read_key_file(written(pieces, {}), "f") == ([], False, False)
 
 
+def test_a_line_can_be_added_to_an_export_of_nothing():
+    assert read(written(yaml_pieces, {}).replace(b"\n# end", b"\na: b\n# end")) == {b"a": b"b"}
+
+
+@pytest.mark.parametrize(
+    "content",
+    ["a: */5 * *", "a: note: hi", 'a: "C:\\Users"', "a:1\nb: 2", "a: 1\nb:2", "{}\na: b", "```yaml\na: b\n```"],
+)
+def test_a_syntax_error_has_a_remedy(content):
+    with pytest.raises(BadKeyFile, match=r"line \d: .*`KEY: VALUE`.*single quotes"):
+        read(f"{content}\n")
+
+
 def test_exports_can_be_joined_if_each_is_whole():
     first, second = (written(yaml_pieces, {key: b"v"}) for key in (b"a", b"b"))
     assert read(b"# a remark\n" + first + second + b"\n") == {b"a": b"v", b"b": b"v"}
