@@ -23,10 +23,10 @@ from actcd.cli.archive.points import chosen_point, is_foreign, owner_of
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.options import GLOBAL, client_of
 from actcd.cli.command import Command
-from actcd.cli.keys.applying import Result, failure_line, write_all
+from actcd.cli.keys.applying import Result, failure_line, remedies, write_all
 from actcd.cli.keys.plan import plan_restore
 from actcd.cli.keys.present import read_prefix
-from actcd.cli.keys.showing import key_text, planned_line, value_text
+from actcd.cli.keys.showing import key_text, keys_text, planned_line, value_text
 from actcd.cli.option import switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.items import encode
@@ -111,7 +111,7 @@ def _write(client: CommandClient, changes: Sequence[Change]) -> None:
     if count := sum(each.result is not Result.CHANGED_MEANWHILE for each in failed):
         sys.stdout.flush()
         raise CommandError(
-            f"{count} keys were refused. Put valid values yourself, or set report-only for the guard and repeat this"
+            f"{keys_text(count)} could not be written: {remedies(failed)}then put them yourself or repeat this"
         )
 
 

@@ -7,7 +7,7 @@ import sys
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.errors import report
-from actcd.cli.client.options import GLOBAL, WRITE_OUT, lasting_client_of
+from actcd.cli.client.options import GLOBAL, HEX, WRITE_OUT, lasting_client_of
 from actcd.cli.command import Command, Word
 from actcd.cli.keys.file_writer import json_pieces, yaml_pieces
 from actcd.cli.keys.present import read_prefix
@@ -48,6 +48,6 @@ EXPORT = Command(
     (Word("PREFIX", 'Export the keys that begin with it; "" exports all keys', kind=Input.PREFIX),),
     (_FORMAT, _REVISION, _LEASED),
     examples=("actcd export /config/ > config.yaml", "actcd export /config/ -w json > config.json"),
-    shared=tuple(option for option in GLOBAL if option is not WRITE_OUT),
+    shared=tuple(option for option in GLOBAL if option not in (WRITE_OUT, HEX)),
 )
 COMMANDS: Final = (EXPORT,)

@@ -8,12 +8,14 @@ from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.errors import EXIT_INTERRUPTED, EXIT_INVALID_INPUT, CallError, CommandError
-from actcd.cli.client.options import GLOBAL, lasting_client_of
+from actcd.cli.client.options import GLOBAL, HEX, WRITE_OUT, lasting_client_of
 from actcd.cli.client.usage_output import put_text
 from actcd.cli.command import BadArguments, Command, Word
-from actcd.cli.keys.applying import Result, failure_line, write_all, write_together
+from actcd.cli.keys.applying import Result, failure_line, remedies, write_all, write_together
+from actcd.cli.keys.denials import is_denied
 from actcd.cli.keys.file_reader import BadKeyFile, place, read_key_file
 from actcd.cli.keys.plan import batches, plan_import
+from actcd.cli.keys.prefix_slips import move_slip, prune_slip
 from actcd.cli.keys.present import read_keys, read_prefix
 from actcd.cli.keys.showing import key_text, keys_text, planned_line
 from actcd.cli.option import switch, text_option
@@ -36,6 +38,7 @@ _PREFIX = text_option("prefix", "The prefix of all keys in the file", kind=Input
 _DEST_PREFIX = text_option("dest-prefix", "Replacement of that prefix in the cluster", kind=Input.PREFIX)
 _NO_DEST_PREFIX = switch("no-dest-prefix", "Remove that prefix in the cluster")
 _PRUNE = switch("prune", "Delete the keys that the file lacks, below --dest-prefix or else --prefix")
+_EXACT = switch("exact-prefixes", "Accept prefixes that seem to lack a last slash, or to have one too many")
 _LEASED = switch("leased", "Also change and delete keys that have a lease. A changed key keeps its lease")
 _YES = switch("yes", "Do not ask")
 _DRY_RUN = switch("dry-run", "Only show the changes")
@@ -51,6 +54,7 @@ _IF_INTERRUPTED: Final = "If it is interrupted, run it again to complete it."
 def _import(given: Invocation) -> None:
     prefix, there = _prefixes(given)
     wanted = _wanted(given.word(0), prefix, there)
+    _refuse_slip(given, move_slip(wanted, prefix, there))
     with lasting_client_of(given) as client:
         with ProgressLine() as progress:
             present = (
@@ -60,6 +64,8 @@ def _import(given: Invocation) -> None:
         if found.changes and not wanted:
             advice = "To delete all keys of the prefix, use 'actcd del --prefix'"
             raise CommandError(f"the file has no keys, so {_UNCHANGED}. {advice}", EXIT_INVALID_INPUT)
+        deleted = (each.key for each in found.changes if each.value is None)
+        _refuse_slip(given, prune_slip(wanted, deleted, prefix, there))
         _show(found)
         if found.changes:
             _apply(given, client, found.changes)
@@ -75,6 +81,11 @@ def _prefixes(given: Invocation) -> tuple[bytes, bytes]:
     if given[_PRUNE] and not there:
         raise BadArguments("--prune deletes only below a prefix: name one with --prefix or --dest-prefix")
     return os.fsencode(given[_PREFIX]), os.fsencode(there)
+
+
+def _refuse_slip(given: Invocation, slip: str) -> None:
+    if slip and not given[_EXACT]:
+        raise BadArguments(f"{slip}. If that is intended, add --exact-prefixes")
 
 
 def _wanted(path: str, prefix: bytes, there: bytes) -> dict[bytes, bytes]:
@@ -189,27 +200,27 @@ def _write_in_parts(client: CommandClient, changes: Sequence[Change]) -> None:
     deletions = [each for each in changes if each.value is None]
     done_count = 0
 
-    def incomplete(reason: object) -> str:
-        return (
-            f"{reason}. At least {done_count} of {len(changes)} changes are made: run the import again to complete it"
-        )
+    def incomplete(reason: object, steps: str = "") -> str:
+        advice = f"{steps}{'then ' if steps else ''}run the import again to complete it"
+        return f"{reason}. At least {done_count} of {len(changes)} changes are made: {advice}"
 
     try:
         with interruptible(), ProgressLine() as progress:
             for stage in (puts, deletions):
-                failed_count = 0
+                failed = []
                 for attempt in write_all(client, stage):
                     if attempt.result is Result.WRITTEN:
                         done_count += len(attempt.changes)
                         progress("changes", done_count, len(changes))
                     else:
-                        failed_count += 1
+                        failed.append(attempt)
                         progress.clear()
                         put_text(failure_line(attempt))
-                if failed_count:
-                    raise CommandError(incomplete(f"{keys_text(failed_count)} could not be changed"))
+                if failed:
+                    raise CommandError(incomplete(f"{keys_text(len(failed))} could not be changed", remedies(failed)))
     except CallError as error:
-        raise CommandError(incomplete(error), error.exit_code) from error
+        steps = "get that permission or remove such keys from the file, " if is_denied(error) else ""
+        raise CommandError(incomplete(error, steps), error.exit_code) from error
     except KeyboardInterrupt:
         raise CommandError(incomplete("interrupted"), EXIT_INTERRUPTED) from None
     put_text(f"changed {keys_text(done_count)}")
@@ -222,12 +233,12 @@ IMPORT = Command(
     "transaction is atomic. A larger one says so, and is completed by running it again.",
     _import,
     (Word("FILE", "The file; - is standard input", kind=Input.READ_PATH),),
-    (_PREFIX, _DEST_PREFIX, _NO_DEST_PREFIX, _PRUNE, _LEASED, _YES, _DRY_RUN),
+    (_PREFIX, _DEST_PREFIX, _NO_DEST_PREFIX, _PRUNE, _EXACT, _LEASED, _YES, _DRY_RUN),
     examples=(
         "actcd import config.yaml",
         "actcd import config.yaml --prefix /config/ --prune --yes",
         "actcd export /staging/ | actcd import - --prefix /staging/ --dest-prefix /production/",
     ),
-    shared=GLOBAL,
+    shared=tuple(option for option in GLOBAL if option not in (WRITE_OUT, HEX)),
 )
 COMMANDS: Final = (IMPORT,)

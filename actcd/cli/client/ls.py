@@ -11,6 +11,7 @@ from actcd.cli.client.kv import CONSISTENCY, REVISION
 from actcd.cli.client.options import HEX, client_of
 from actcd.cli.client.usage_output import FORMAT, SEPARATOR, SHARED, name_text, put_text
 from actcd.cli.command import Command, Word
+from actcd.cli.keys.denials import reading_prefix
 from actcd.cli.option import switch
 from actcd.client.items import interval
 from actcd.client.level import Level
@@ -39,7 +40,7 @@ def _ls(given: Invocation) -> None:
     level = Level(request, prefix, os.fsencode(given[SEPARATOR]))
     objects: list[dict[str, object]] = []
     lines = [_HEADING] if is_long else []
-    with client_of(given) as client:
+    with client_of(given) as client, reading_prefix(prefix):
         while level.has_next:
             children = level.children(client.call(METHODS["Range"], request))
             if as_json:

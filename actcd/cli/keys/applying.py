@@ -7,14 +7,16 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.cli.client.errors import CallError
+from actcd.cli.keys.denials import denial, is_denied
 from actcd.cli.keys.plan import batches, transaction
 from actcd.cli.keys.showing import key_text
 from actcd.client.errors import EtcdError
 from actcd.client.methods import TXN
 from actcd.core.printable import printable
+from actcd.proto.rpc_pb2 import TxnRequest
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Sequence
 
     from actcd.cli.client.connection import CommandClient
     from actcd.cli.keys.plan import Change
@@ -31,6 +33,12 @@ class Result(Enum):
     REFUSED = auto()
     """By a guard, such as a schema."""
     TOO_LARGE = auto()
+
+
+_REMEDIES: Final = {
+    Result.REFUSED: "correct the refused values or set report-only for the guard",
+    Result.TOO_LARGE: "shorten the values that are too large or raise max-request-bytes",
+}
 
 
 class Attempt(NamedTuple):
@@ -51,8 +59,23 @@ def write_together(client: CommandClient, changes: Sequence[Change]) -> Attempt:
             return Attempt(changes, Result.REFUSED, printable(cause.server_text))
         if error.is_too_large:
             return Attempt(changes, Result.TOO_LARGE, f"{error}; raise max-request-bytes")
+        if is_denied(error):
+            raise denial(error, f"write {key_text(_denied_key(client, changes))}") from error.__cause__
         raise
     return Attempt(changes, Result.WRITTEN if succeeded else Result.CHANGED_MEANWHILE)
+
+
+def _denied_key(client: CommandClient, changes: Sequence[Change]) -> bytes:
+    """Return the first key that the user may not write. Servers also check the branch that they do not execute."""
+    while half := len(changes) // 2:
+        try:
+            client.call(TXN, TxnRequest(failure=transaction(changes[:half]).success))
+            changes = changes[half:]
+        except CallError as error:
+            if not is_denied(error):
+                raise
+            changes = changes[:half]
+    return changes[0].key
 
 
 def write_all(client: CommandClient, changes: Iterable[Change]) -> Iterator[Attempt]:
@@ -68,6 +91,11 @@ def _write_or_halve(client: CommandClient, batch: Sequence[Change]) -> Iterator[
     else:
         yield from _write_or_halve(client, batch[:half])
         yield from _write_or_halve(client, batch[half:])
+
+
+def remedies(failed: Collection[Attempt]) -> str:
+    """Return the steps without which the *failed* changes would fail again, each followed by a comma and a space."""
+    return "".join(f"{text}, " for result, text in _REMEDIES.items() if any(each.result is result for each in failed))
 
 
 def failure_line(attempt: Attempt) -> str:

@@ -7,7 +7,9 @@ from itertools import batched
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.cli.client.errors import CallError
+from actcd.cli.keys.denials import denial, is_denied, reading_prefix
 from actcd.cli.keys.plan import OPERATIONS_MAX
+from actcd.cli.keys.showing import key_text
 from actcd.client.errors import Compacted
 from actcd.client.items import interval
 from actcd.client.methods import RANGE, REPEATABLE_TXN
@@ -49,9 +51,10 @@ def _read_pages(client: CommandClient, prefix: bytes, progress: ReportProgress, 
     key, end = interval(None, prefix)
     request = RangeRequest(key=key, range_end=end, limit=_KEYS_PER_READ, revision=revision)
     keys: dict[bytes, KeyValue] = {}
-    for page in pages_of(request, partial(client.call, RANGE)):
-        progress("keys read", len(keys), len(keys) + page.count)
-        keys.update((kv.key, kv) for kv in page.kvs)
+    with reading_prefix(prefix):
+        for page in pages_of(request, partial(client.call, RANGE)):
+            progress("keys read", len(keys), len(keys) + page.count)
+            keys.update((kv.key, kv) for kv in page.kvs)
     return State(keys, request.revision)
 
 
@@ -68,6 +71,9 @@ def _read_together(client: CommandClient, keys: Sequence[bytes]) -> list[KeyValu
     try:
         return [kv for each in client.call(REPEATABLE_TXN, request).responses for kv in each.response_range.kvs]
     except CallError as error:
-        if not (error.is_too_large and (half := len(keys) // 2)):
+        half = len(keys) // 2
+        if is_denied(error) and not half:
+            raise denial(error, f"read {key_text(keys[0])}") from error.__cause__
+        if not (half and (error.is_too_large or is_denied(error))):
             raise
     return _read_together(client, keys[:half]) + _read_together(client, keys[half:])

@@ -4,7 +4,9 @@ import os
 import pty
 import shlex
 import signal
+import subprocess
 import sys
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -17,6 +19,7 @@ from actcd.client import Put
 from actcd.testing import Node
 from tests.e2e.commands.client_runs import run_client
 from tests.e2e.harness import LONG_TIMEOUTS, real_etcd
+from tests.support.linux import needs_linux
 
 pytestmark = pytest.mark.e2e
 
@@ -113,12 +116,46 @@ def test_keys_with_a_lease_are_touched_only_on_request(node):
         ("--prune --prefix=/a/ --no-dest-prefix", "/a/new: v\n", 128, "only below a prefix"),
         ("--prefix=/a/ --dest-prefix=", "/a/new: v\n", 128, "--dest-prefix is empty"),
         ("--dest-prefix=/b --no-dest-prefix", "/a/new: v\n", 128, "exclude each other"),
+        ("--prefix=/a/ --dest-prefix=/b", "/a/new: v\n", 128, "/a/new would become /bnew"),
+        ("--prefix=/a/k --prune", "/a/k/new: v\n", 128, "would delete /a/key"),
+        ("-w json", "/a/new: v\n", 1, "unknown shorthand flag"),
+        ("--hex", "/a/new: v\n", 1, "unknown flag"),
     ],
 )
 def test_a_bad_file_or_command_changes_nothing(node, flags, text, code, error):
     node.put({"/a/key": "v"})
     assert error in run(node, f"import - --yes {flags}", text, code)[1]
     assert node.dump() == {"/a/key": "v"}
+
+
+def test_a_seeming_slip_is_made_on_request(node):
+    node.put({"/d2/x": "v"})
+    run(node, "import - --yes --prefix=/c/ --dest-prefix=/d --exact-prefixes", "/c/a: v\n")
+    assert node.dump() == {"/d2/x": "v", "/da": "v"}
+    run(node, "import - --yes --prefix=/d --prune --exact-prefixes", "/d/a: v\n")
+    assert node.dump() == {"/d/a": "v"}
+
+
+def test_a_large_import_names_the_remedy_for_a_value_that_is_too_large(node):
+    error = run(node, "import - --yes", numbered(3) + f"/a/large: {'v' * 2_000_000}\n", code=1)[1]
+    assert "3 of 4 changes are made: shorten the values that are too large or raise max-request-bytes, then" in error
+
+
+def test_the_variables_of_refused_flags_are_ignored(node):
+    assert "unknown flag: --hex" in run(node, "export /a/ --hex", code=1)[1]
+    variables = {"ETCDCTL_ENDPOINTS": node.endpoint, "ETCDCTL_HEX": "true", "ETCDCTL_WRITE_OUT": "json"} | LONG_TIMEOUTS
+    assert run_client("import", "-", "--yes", stdin="a: b\n", **variables).returncode == 0
+    assert run_client("export", "a", **variables).stdout == '{\n  "a": "b"\n}\n'
+
+
+@needs_linux
+@pytest.mark.parametrize("size_bytes", [1, 500_000])
+def test_a_full_output_is_reported_once(node, size_bytes):
+    node.put({"/a/key": "v" * size_bytes})
+    command = [sys.executable, "-m", "actcd.cli", "export", "/a/", f"--endpoints={node.endpoint}"]
+    with Path("/dev/full").open("wb") as full:
+        done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, env=os.environ | LONG_TIMEOUTS, check=False)
+    assert (done.returncode, done.stderr.count(b"\n"), b"No space left" in done.stderr) == (1, 1, True)
 
 
 def test_an_export_of_nothing_can_be_imported_and_a_missing_line_end_is_a_warning(node):
@@ -212,6 +249,7 @@ def test_what_fits_the_default_limits_is_atomic_for_a_user_with_two_prefixes(mak
             client.admin.grant_role(name, name)
         for prefix in ("/a/", "/z/"):
             client.admin.grant_permission("ann", "readwrite", prefix=prefix)
+        client.admin.grant_permission("ann", "read", prefix="/r/")
         client.admin.enable_auth()
     line = "import - --yes --user=ann:secret"
     for text, is_atomic in (
@@ -225,7 +263,11 @@ def test_what_fits_the_default_limits_is_atomic_for_a_user_with_two_prefixes(mak
         assert ("in one transaction" in output, NOT_ATOMIC not in output) == (is_atomic, is_atomic)
         assert "0 to add, 0 to change" in run(server, line, text)[0]
     assert "raise max-request-bytes" in run(server, line, numbered(1, "v" * 1_600_000), code=1)[1]
-    assert "permission denied" in run(server, line, "/a/new: v\n/b: v\n", code=1)[1]
+    for key, action in (("/b", "read"), ("/r/x", "write")):
+        error = run(server, line, f"/a/new: v\n/a/next: v\n{key}: v\n/z/b: v\n/z/c: v\n", code=1)[1]
+        assert f"permission denied (this user may not {action} {key})" in error
+    assert "get that permission" in run(server, line, numbered(129, "u") + "/r/x: v\n", code=1)[1]
+    assert "keys that begin with /a;" in run(server, "export /a --user=ann:secret", code=1)[1]
     assert "exported 129 keys" in run(server, "export /a/ --user=ann:secret")[1]
 
 

@@ -118,7 +118,8 @@ def test_ls_lists_one_level_also_for_a_user_who_has_only_that_prefix(is_etcd, ma
             {"name": "a/key/", "name_base64": "YS9rZXkv", "is_folder": True},
         ],
     }
-    assert "permission denied" in command(server, "ls", ann, code=1)
+    assert "permission denied (this user may not read all keys;" in command(server, "ls", ann, code=1)
+    assert "keys that begin with b;" in command(server, "ls", "b", ann, code=1)
     assert "cannot be empty" in command(server, "ls", "--separator=", code=1)
 
 
