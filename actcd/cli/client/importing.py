@@ -85,7 +85,7 @@ def _prefixes(given: Invocation) -> tuple[bytes, bytes]:
 
 def _refuse_slip(given: Invocation, slip: str) -> None:
     if slip and not given[_EXACT]:
-        raise BadArguments(f"{slip}. If that is intended, add --exact-prefixes")
+        raise BadArguments(f"{slip} (or add --exact-prefixes, if this result is intended)")
 
 
 def _wanted(path: str, prefix: bytes, there: bytes) -> dict[bytes, bytes]:
