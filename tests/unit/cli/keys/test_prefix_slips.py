@@ -22,6 +22,7 @@ from actcd.cli.keys.prefix_slips import move_slip, prune_slip
         ("/c/a b", "", "", ""),
         ("a", "", "/d/", ""),
         ("/c/a", "/c/", "app-", ""),
+        ("/c/a", "/c/", "/é/", ""),
         ("user:a", "user:", "/users/", ""),
     ],
 )
