@@ -28,7 +28,7 @@ class Damage(Scenario):
         self.member.up().call("kv/compaction", revision=COMPACTED, physical=True)
         self.history.write(self.member, 12, 100)
         self.history.write(self.member, 15)
-        time.sleep(0.5)  # until the store has them: after a kill, the end of the log alone would count as torn
+        time.sleep(1.0)  # until the store has them: after a kill, the end of the log alone would count as torn
         self.member.stop(self.last_signal)
 
     def files(self):
