@@ -140,7 +140,7 @@ TABLE = {
     "client().put('/a', 1, lease=None)": Unavailable,
     "client().create('/a', 1, lease=None)": Unavailable,
     "Put('/a', lease=None).encoded().request_put.lease": 0,
-    "Transaction(None, None).put('/a', 1, lease=None)": None,
+    "Transaction(None).put('/a', 1, lease=None)": None,
     "client().put('/a', 1, lease='')": REFUSED,
     "client().put('/a', 1, ttl='')": REFUSED,
     "client().put('/a', None)": REFUSED,
