@@ -184,7 +184,7 @@ class Pieces(Running):
     RANGE: ClassVar = {"key": encoded("z"), "range_end": encoded("{")}
 
     def prepare(self):
-        member = self.lab.member(quota_backend_bytes=400_000)
+        member = self.lab.member(quota_backend_bytes=480_000)
         self.fill(member)
         puts = [{"request_put": {"key": encoded(f"z{number:03d}" * 150), "lease": LEASE}} for number in range(100)]
         member.up().call("kv/txn", success=puts)
