@@ -49,6 +49,7 @@ class AsyncTaking[J: Job | None]:
         self._ttl = ttl
         self._on_lost = on_lost
         self._lease = self._connections.lease(ttl)
+        self._may_reuse_lease = True
         self._taken: Taken | None = None
         self._process_id = 0
 
@@ -90,17 +91,34 @@ class AsyncTaking[J: Job | None]:
             lease._end_when_dropped()
             await lease._borrow()
             with suppress(LeaseNotFound):  # it was revoked while it was spare, or a restore has ended it
-                taken = await _mark(connections, kvs, lease.id)
+                taken = taken_by(await self._mark(connections, kvs), kvs, lease.id)
                 if taken is None:
                     lease._give_back()
                 return taken
+
+    async def _mark(self, connections: Connections, kvs: Sequence[KeyValue]) -> rpc.TxnResponse:
+        try:
+            return await self._send(connections, marking(kvs, self._lease.id))
+        except RequestTooLarge:
+            if len(kvs) > 1:
+                raise
+            # The value has nearly the largest size, and must not block the queue.
+            return await self._send(connections, marking(kvs, self._lease.id, copies=False))
+
+    async def _send(self, connections: Connections, request: rpc.TxnRequest) -> rpc.TxnResponse:
+        try:
+            return await connections.txn(request, repeatable=False)
+        except OutcomeUnknown:
+            self._may_reuse_lease = False  # if that request arrives after the block, it takes the next value
+            return await connections.txn(request, repeatable=True)
 
     async def _end(self, taken: Taken, error_kind: type[BaseException] | None) -> None:
         try:
             if error_kind is None:
                 Job(taken, self._lease).check()  # a holder that has seen the loss may have skipped its work
                 await self._acknowledge(taken)
-                self._lease._give_back()
+                if self._may_reuse_lease:
+                    self._lease._give_back()
             elif issubclass(error_kind, Exception) and taken.kv.version >= PROMPT_ATTEMPTS:
                 self._lease.abandon()
         finally:
@@ -138,14 +156,3 @@ class AsyncTaking[J: Job | None]:
             raise LeaseLost(f"{name} was no longer held at the end of its block, so another consumer may get it")
         if lease.lost:  # then another block may have deleted the value, and not the unanswered request
             raise unknown[0]
-
-
-async def _mark(connections: Connections, kvs: Sequence[KeyValue], lease_id: int) -> Taken | None:
-    try:
-        answer = await connections.txn(marking(kvs, lease_id), repeatable=True)
-    except RequestTooLarge:
-        if len(kvs) > 1:
-            raise
-        # The value has nearly the largest size, and must not block the queue.
-        answer = await connections.txn(marking(kvs, lease_id, copies=False), repeatable=True)
-    return taken_by(answer, kvs, lease_id)

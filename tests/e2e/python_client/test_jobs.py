@@ -331,8 +331,10 @@ def test_a_lost_answer_neither_fails_nor_repeats_a_job(member, make_client, othe
         relay.cuts_answer_to = None if is_at_end else b".held"
         with client.queue("q").take(ttl=TTL_S) as job:
             assert (relay.cuts_answer_to, job.attempt) == (None, 1)
+            lease = lease_of(other, job)
             relay.cuts_answer_to = b".held" if is_at_end else None
         assert relay.cuts_answer_to is None
+        assert (lease in other.leases()) == is_at_end, "an unanswered take must not find its lease later"
         client.close()
     assert other.count(prefix="q") == 0
 
