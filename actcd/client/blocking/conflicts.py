@@ -25,7 +25,7 @@ PAUSE_FACTORS: Final = (2, 16, 64, 64, 64)
 """The longest of each pause, in durations of an attempt.  An update that has lost more often makes none."""
 PAUSE_S_MAX: Final = 1.0
 PATIENCE_S: Final = 1.0
-"""Seconds by which an attempt may exceed twice the duration of earlier ones, before others stop waiting for it."""
+"""Tasks wait for the first one on a list for two of the longest attempts so far, and this many seconds more."""
 
 
 class WaitingList:
@@ -35,7 +35,7 @@ class WaitingList:
         self.waiters: list[Signal] = []
         self.attempt_s_max = 0.0
         self.began_s = now()
-        """When the first thread has become that.  It makes at most two attempts in a row."""
+        """When the first thread has reached the head of the list.  It makes at most two attempts there."""
 
     @property
     def overdue_s(self) -> float:

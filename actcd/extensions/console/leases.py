@@ -69,7 +69,7 @@ class Leases:
 
     async def _ids(self, visitor: Visitor) -> list[int]:
         """Return the ids of the visitor's leases, in the order of their expiry."""
-        caller = visitor.caller if visitor.is_root else None  # the API refuses a user who cannot read all leased keys
+        caller = visitor.caller if visitor.is_root else None  # the API needs permission for all leased keys
         found = await self._pending.call(PATHS["LeaseLeases"], pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse, caller)
         if visitor.is_root or not found.leases:
             return [each.ID for each in found.leases]

@@ -1,4 +1,4 @@
-"""The times for which spare leases are kept, and for which updates wait for each other."""
+"""The time limits of spare leases, and of updates that wait in a list."""
 
 import pytest
 
