@@ -38,7 +38,7 @@ class KeyIndex:
         self._keys = SortedKeys(has_rows=True)
         self.churn = Churn(revision)
         self.past_keys = PastKeys()
-        self.predecessors = Predecessors()
+        self.predecessors = Predecessors(revision)
         self.reads = Reads()
         self.records = KeyRecords()
         self.frontier: bytes | None = b""

@@ -325,7 +325,7 @@ def test_known_predecessors_remove_the_same_as_searches(count_max, searches) -> 
     """One store knows all or the latest predecessors; the other is opened again before each compaction."""
     random = Random(1)
     running, restarted = Bench(CountingBackend()), Bench()
-    running.store.key_index.predecessors = Predecessors(count_max)
+    running.store.key_index.predecessors = Predecessors(0, count_max)
     for _ in range(8):
         for _ in range(30):
             changes = [(b"%d" % random.randrange(9), random.random() < 0.3) for _ in range(3)]
