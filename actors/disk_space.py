@@ -144,7 +144,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
     def _warn_of_space(self, spare_bytes: int) -> None:
         if self._space_warning.update(spare_bytes=spare_bytes, needed_bytes=self._store.needed_bytes):
             self._logger.warning(
-                "the disk has too little free space for a return by snapshot",
+                "the disk has too little free space for a copy of the store",
                 missing_bytes=self._space_warning.missing_bytes,
                 files_bytes=self._store.files_bytes,
                 advice="delete keys and compact, or provide the missing space",

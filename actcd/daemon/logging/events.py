@@ -239,7 +239,7 @@ SECTIONS: Final = {
         Event("error", "disk-full-for-log", "the disk is too full for the log", "reason", "the write is repeated until there is space"),
     ),
     "Space on the disk": (
-        Event("warn", "disk-filling", "the disk has too little free space for a return by snapshot", "missing_bytes, files_bytes, advice", "writes continue, but this member could not [catch up](../sizing.md#disk) after a long absence"),
+        Event("warn", "disk-filling", "the disk has too little free space for a copy of the store", "missing_bytes, files_bytes, advice", "writes continue, but this member could not [catch up](../sizing.md#disk) after a long absence"),
         Event("error", "disk-nearly-full", "the disk is nearly full; only requests that free space are accepted", "free_bytes, missing_bytes, advice", "acknowledged writes are not lost"),
         Event("warn", "quota-filling", "the store approaches its quota, at which writes stop", "percent, size_bytes, quota_bytes, advice", "data and history have passed 50, 75 or 90 % of `quota-backend-bytes`; usually `auto-compaction-retention` is missing or too long"),
         Event("error", "store-lacks-space", "the disk has no space for the store's changes; they wait in memory", "size_bytes", "such as the tombstones of a large deletion; no writes are accepted until they fit, and reads continue"),
