@@ -1,7 +1,9 @@
 """The reference of settings, commands, metrics and log events, from the declarations that the program uses."""
 
 import re
-from collections.abc import Iterable, Iterator
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator
+from functools import cache
 from itertools import groupby
 from textwrap import dedent
 from typing import Final
@@ -23,6 +25,9 @@ A member takes its settings either from the file of `--config-file`, or from fla
 [Configuring a member](../operating.md) explains how.
 The [sample file](../../config/actcd.sample.yaml) has all keys, and `actcd help flags` prints all flags.
 
+Unless its entry says otherwise, a setting such as `data-dir` is also a key of the file, has the flag `--data-dir`,
+and has the variable `ETCD_DATA_DIR`.
+
 Write a duration with its unit, such as `5s`. As in etcd, a plain number in a file means nanoseconds."""
 
 COMMANDS: Final = """\
@@ -30,14 +35,20 @@ COMMANDS: Final = """\
 
 Without a command, `actcd` starts a member with its [settings](settings.md).
 Commands that are also in etcdctl have its flags and output, and work with any etcd.
-`actcd COMMAND --help` prints the same text as this page.
+`actcd COMMAND --help` prints a command's part of this page.
 A command whose output is closed before its work is done exits with 141, but `dump-db` and `dump-log` exit with 0."""
 
 COMMON_FLAGS: Final = """\
 ## Common flags
 
 Commands that connect to a member as a client take these flags.
-Each has a variable: `--dial-timeout` is `ETCDCTL_DIAL_TIMEOUT`."""
+Each has a variable: `--dial-timeout` is `ETCDCTL_DIAL_TIMEOUT`.
+Most other commands [accept and ignore them](../compatibility.md#command-lines-of-etcdctl-and-etcdutl)."""
+
+COMMON_FLAGS_APPLY: Final = "The [common flags](#common-flags) apply, too."
+
+REPEATS_MIN: Final = 3
+"""A flag that this many commands of a group have is explained once, above them."""
 
 METRICS: Final = """\
 # Metrics
@@ -64,16 +75,14 @@ def settings() -> str:
 
 def _setting(setting: Setting) -> list[str]:
     default = setting.default_text
-    facts = {
-        "Default": setting.shown_default or (f"`{default}`" if default else "none"),
-        "File": setting.file_key and f"`{setting.file_key}`",
-        "Flag": setting.flag and f"`--{setting.name}`",
-        "Variable": setting.flag and f"`{setting.variable}`",
-    }
+    facts = [f"Default: {setting.shown_default or (f'`{default}`' if default else 'none')}"]
+    if setting.file_key != setting.name:
+        facts.append(f"File: `{setting.file_key}`" if setting.file_key else "Not in the file")
+    if not setting.flag:
+        facts.append("Only in the file")
     notes = f" Note: {setting.note.removesuffix('.')}." if setting.note else ""
     notes += " A running member follows changes in the file." if setting.reloads else ""
-    shown = " · ".join(f"{name}: {fact}" for name, fact in facts.items() if fact)
-    return [f"### {setting.name}", _as_text(setting.meaning + notes), shown]
+    return [f"### {setting.name}", _as_text(setting.meaning + notes), " · ".join(facts)]
 
 
 def metrics() -> str:
@@ -105,6 +114,8 @@ def log_events() -> str:
     for title, events in SECTIONS.items():
         lines = ["| msg | level, event | fields | meaning |", "|---|---|---|---|"]
         for event in events:
+            if not (event.id or event.meaning):
+                continue  # the row would only repeat the line
             level = f"{event.level} `{event.id}`" if event.id else event.level
             cells = (event.message, level, event.fields, event.meaning)
             lines.append("|" + "".join(f" {cell} |" if cell else " |" for cell in cells))
@@ -113,8 +124,7 @@ def log_events() -> str:
 
 
 def commands() -> str:
-    common = "\n".join(option_lines("Flags", GLOBAL))
-    blocks = [COMMANDS, COMMON_FLAGS, _entries(common)]
+    blocks = [COMMANDS, COMMON_FLAGS, "\n".join(_common_entries())]
     every = sorted(program().commands, key=lambda command: command.name)
     # `defrag` is declared twice: for running members, and for a stopped one.
     for name, forms in groupby(every, key=lambda command: command.name):
@@ -125,33 +135,69 @@ def commands() -> str:
 
 
 def _command(command: Command, path: str) -> Iterator[str]:
-    yield _as_text(command.meaning)
+    if all(below.meaning != command.meaning for below in command.commands):
+        yield _as_text(command.meaning)
+    if not command.commands:
+        yield from _details(command, path, ())
+        if _is_client(command):
+            yield COMMON_FLAGS_APPLY
+        return
+    helps = {below.name: _help(below, f"{path} {below.name}") for below in command.commands}
+    counts = Counter(entry for text in helps.values() for entry in _entries(text.partition("\nExamples:")[0]))
+    flags = [entry for entry in counts if entry.startswith("- `-") and entry not in _common_entries()]
+    repeated = [entry for entry in flags if counts[entry] >= REPEATS_MIN]
+    are_clients = all(map(_is_client, command.commands))
+    if are_clients:
+        yield "The [common flags](#common-flags) apply to all of these commands."
+    if repeated:
+        yield from ("Several of these commands take:", "\n".join(repeated))
     for below in command.commands:
         yield f"### {path} {below.name}"
-        yield from _command(below, f"{path} {below.name}")
-    if command.commands:
-        return
+        yield _as_text(below.meaning)
+        yield from _details(below, f"{path} {below.name}", repeated)
+        if _is_client(below) and not are_clients:
+            yield COMMON_FLAGS_APPLY
+
+
+def _is_client(command: Command) -> bool:
+    return any(option in GLOBAL for option in command.shared)
+
+
+def _help(command: Command, path: str) -> str:
+    """Return the usage, words, flags and examples of *command*, without the common flags that it shares."""
     unlisted = tuple(option for option in command.shared if option not in GLOBAL)
-    own = command._replace(meaning="", options=command.options + unlisted, shared=())
-    usage, *sections = re.split(r"\n{2,}", help_of(own, f"actcd {path}").strip())
-    yield f"```text\n{usage.removeprefix('Usage: ')}\n```"
-    yield from map(_section, sections)
-    if unlisted != command.shared:
-        yield "The [common flags](#common-flags) apply, too."
+    own = command._replace(meaning="", options=command.options + unlisted, shared=(), ignored=())
+    return help_of(own, f"actcd {path}").strip()
 
 
-def _section(text: str) -> str:
-    """Convert a section of a command's help, so that its lines can be wrapped to any width."""
-    title, _, body = text.partition(":\n")
-    if title == "Examples":
-        return f"Examples:\n\n```sh\n{dedent(body)}\n```"
-    return _entries(text) or _as_text(text)
+def _details(command: Command, path: str, repeated: Collection[str]) -> Iterator[str]:
+    """Convert the help of *command*, so that its lines can be wrapped to any width. Only name *repeated* flags."""
+    text, _, examples = _help(command, path).partition("\n\nExamples:\n")
+    usage = text.partition("\n")[0].removeprefix("Usage: ")
+    yield f"```text\n{usage}\n```"
+    entries = _entries(text)
+    lines = [entry for entry in entries if entry not in repeated and entry not in _common_entries()]
+    for explained, link in (
+        (repeated, f"[As above](#{path.partition(' ')[0]})"),
+        (_common_entries(), "[Common](#common-flags)"),
+    ):
+        if names := [re.findall(r"`(?:-\w, )?([^ `]+)", entry)[0] for entry in entries if entry in explained]:
+            lines.append(f"- {link}: {_listed(names)}")
+    if lines:
+        yield "\n".join(lines)
+    if examples and dedent(examples) != usage:
+        yield f"Examples:\n\n```sh\n{dedent(examples)}\n```"
 
 
-def _entries(text: str) -> str:
-    """Return the words or flags in a section of the help as a list."""
+@cache
+def _common_entries() -> tuple[str, ...]:
+    return tuple(_entries("\n".join(option_lines("Flags", GLOBAL))))
+
+
+def _entries(text: str) -> list[str]:
+    """Return the words and flags in a help as the items of a list."""
     entries = re.findall(r"^  (\S.*)((?:\n {6}.*)*)", text, re.MULTILINE)
-    return "\n".join(f"- `{name}`: {_as_text(' '.join(meaning.split()))}".rstrip(": ") for name, meaning in entries)
+    return [f"- `{name}`: {_as_text(' '.join(meaning.split()))}".rstrip(": ") for name, meaning in entries]
 
 
 def _as_text(text: str) -> str:
