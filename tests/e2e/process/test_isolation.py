@@ -1,6 +1,6 @@
 """With a thread for each actor, no two actors reach the same mutable object, unless SHARED gives the reason.
 
-docs/internals/actors.md has the same list. sharing.py finds the objects, inside a running member.
+sharing.py finds the objects, inside a running member.
 """
 
 import json
