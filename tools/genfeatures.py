@@ -264,6 +264,15 @@ SECTIONS: tuple[tuple[str, str, str, Callable[[Any], list[Row]]], ...] = (
 )
 
 
+_LISTED_AT = {
+    "Client commands": "see [Commands](reference/commands.md)",
+    "Global flags and variables of etcdctl": "see the [common flags](reference/commands.md#common-flags)",
+    "Flags of etcdctl's commands": "see [Commands](reference/commands.md)",
+    "Flags of etcdutl's commands": "see [Commands](reference/commands.md)",
+}
+"""Sections whose working names another page lists."""
+
+
 def _listed(names: Iterable[str]) -> str:
     """Return *names* as code. The flags of one command follow its name together."""
     flags_of: dict[str, str] = {}
@@ -284,7 +293,7 @@ def section(title: str, what: str, rows: Iterable[Row]) -> str:
         text += f"\n| {what} | state |\n| --- | --- |\n"
         text += "".join(f"| {_listed(names)} | {state} |\n" for state, names in names_by_state.items())
     if working:
-        sentence = f"{'The others' if names_by_state else 'All'} work: {_listed(working)}."
+        sentence = f"{'The others' if names_by_state else 'All'} work: {_LISTED_AT.get(title) or _listed(working)}."
         text += f"\n{textwrap.fill(sentence, 160, break_long_words=False, break_on_hyphens=False)}\n"
     return text
 

@@ -45,10 +45,11 @@ Commands that connect to a member as a client take these flags.
 Each has a variable: `--dial-timeout` is `ETCDCTL_DIAL_TIMEOUT`.
 Most other commands [accept and ignore them](../compatibility.md#command-lines-of-etcdctl-and-etcdutl)."""
 
+WITHOUT_EFFECT: Final = "Accepted for compatibility with etcd's programs; has no effect"
 COMMON_FLAGS_APPLY: Final = "The [common flags](#common-flags) apply, too."
 
-REPEATS_MIN: Final = 3
-"""A flag that this many commands of a group have is explained once, above them."""
+REPEATS_MIN: Final = 2
+"""A flag that at least this many commands of a group have is explained once, above them."""
 
 METRICS: Final = """\
 # Metrics
@@ -176,10 +177,12 @@ def _details(command: Command, path: str, repeated: Collection[str]) -> Iterator
     usage = text.partition("\n")[0].removeprefix("Usage: ")
     yield f"```text\n{usage}\n```"
     entries = _entries(text)
-    lines = [entry for entry in entries if entry not in repeated and entry not in _common_entries()]
+    idle = [entry for entry in entries if WITHOUT_EFFECT in entry]
+    lines = [entry for entry in entries if entry not in (*repeated, *_common_entries(), *idle)]
     for explained, link in (
         (repeated, f"[As above](#{path.partition(' ')[0]})"),
         (_common_entries(), "[Common](#common-flags)"),
+        (idle, "Without effect"),
     ):
         if names := [re.findall(r"`(?:-\w, )?([^ `]+)", entry)[0] for entry in entries if entry in explained]:
             lines.append(f"- {link}: {_listed(names)}")
