@@ -107,6 +107,6 @@ def test_a_rolling_upgrade_and_its_rollback_keep_each_write_and_event(tmp_path):
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_a_cluster_with_every_feature_keeps_its_archive_through_an_upgrade_and_a_rollback(tmp_path):
-    with Life(tmp_path, seed=0) as life:
+def test_a_full_cluster_with_every_feature_keeps_its_archive_through_an_upgrade_and_a_rollback(tmp_path):
+    with Life(tmp_path, seed=0, is_full=True) as life:
         life.run([life.upgrade, life.roll_back])
