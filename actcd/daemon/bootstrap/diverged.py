@@ -1,7 +1,8 @@
 """The mark of a member whose committed entries a leader lacks. It keeps that member from starting.
 
 Without it, a later leader that no longer shows the difference could replace the data by a snapshot. It is the file of a
-superseded seat (daemon/seats/folder.py), so that a seat waits for a person.
+superseded seat (daemon/seats/folder.py), so that a seat waits for a person. A seat's other mark, `damaged`, also keeps
+its member from starting without the list.
 """
 
 from __future__ import annotations
@@ -35,19 +36,22 @@ def is_diverged(member: Path, fs: FileSystem) -> bool:
 
 
 def expect_not_diverged(member: Path, fs: FileSystem) -> None:
-    if not is_diverged(member, fs):
-        return
-    with closing(fs.open_to_read(member / _NAME)) as file:
-        note = file.read_at(0, file.size()).decode(errors="replace").strip()
-    if note and cause_in(note) is not Cause.DIVERGED:
+    for mark in _marks(member, fs):
+        with closing(fs.open_to_read(mark)) as file:
+            note = file.read_at(0, file.size()).decode(errors="replace").strip()
+        if mark.name == _NAME and (not note or cause_in(note) is Cause.DIVERGED):
+            raise BootstrapError(f"{mark} keeps this member stopped: {DIVERGED}. {DIVERGED_ADVICE}")
         raise BootstrapError(
-            f"{member / _NAME} keeps this member stopped: {note}. Start it with the list members again, or with "
-            "--force-new-cluster to serve this data as a cluster of its own"
+            f"{mark} keeps this member stopped: {note or 'its data is damaged'}. Start it with the list members "
+            "again, or with --force-new-cluster to serve this data as a cluster of its own"
         )
-    raise BootstrapError(f"{member / _NAME} keeps this member stopped: {DIVERGED}. {DIVERGED_ADVICE}")
 
 
 def unmark_diverged(member: Path, fs: FileSystem) -> None:
-    if is_diverged(member, fs):
-        fs.remove(member / _NAME)
+    for mark in _marks(member, fs):
+        fs.remove(mark)
         fs.fsync_folder(member)
+
+
+def _marks(member: Path, fs: FileSystem) -> list[Path]:
+    return [mark for mark in (member / _NAME, member / State.DAMAGED.value) if fs.exists(mark)]

@@ -48,6 +48,17 @@ def test_a_mark_with_any_note_stops_a_start_and_ends_with_a_forced_cluster(note)
     assert "superseded" not in data.fs.list(DIRECTORY.member)
 
 
+@pytest.mark.parametrize("note", ["its hash differs from that of a majority", ""])
+def test_a_damaged_seat_does_not_start_without_its_list_unless_it_is_forced(note):
+    """The start itself cannot see this damage."""
+    data = founded()
+    write_mark(DIRECTORY.member, State.DAMAGED, note, data.fs)
+    with pytest.raises(BootstrapError, match=f"member/damaged keeps this member stopped: {note}.*list members again"):
+        data.start()
+    data.start(FORCED)
+    assert "damaged" not in data.fs.list(DIRECTORY.member)
+
+
 def test_a_mark_keeps_its_note_on_a_full_disk():
     data = diverged()
     data.fs.capacity_bytes = data.fs.used_bytes()
