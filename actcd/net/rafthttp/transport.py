@@ -280,6 +280,9 @@ class RaftTransport:
 
     def _stream_of(self, path: str, headers: Mapping[str, str]) -> tuple[Peer, StreamKind] | Refusal:
         """Return the peer and the kind of the requested stream, or the reason to reject it."""
+        # A site that points its name at this address sends a GET without Origin, but cannot remove this header.
+        if "accept-language" in headers:
+            return Refusal(HTTPStatus.FORBIDDEN, "streams are not for browsers")
         fault = self.identity.fault_of(headers)
         if fault is not None:
             self._log_refusal(headers, fault)

@@ -78,6 +78,7 @@ def test_malformed_messages_are_rejected_and_logged(cluster: Cluster) -> None:
     assert ask(victim, "POST", "/raft/snapshot", headers, b"\xff" * 1000)[0] == 400
     assert ask(victim, "GET", "/raft/stream/nonsense/1", headers)[0] == 404
     assert ask(victim, "GET", f"/raft/stream/message/{sender:x}", {**headers, "Origin": "http://site"})[0] == 403
+    assert ask(victim, "GET", f"/raft/stream/message/{sender:x}", {**headers, "Accept-Language": ""})[0] == 403
     for _ in range(2):
         assert ask(victim, "GET", f"/raft/stream/message/{sender:x}", {**headers, "X-Raft-To": "1"})[0] == 412
     term = Term(before.raftTerm)
