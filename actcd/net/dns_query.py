@@ -11,6 +11,8 @@ import re
 from io import StringIO
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.net.lookups import NAMES_MAX
+
 if TYPE_CHECKING:
     from dns.resolver import Resolver
 
@@ -23,7 +25,7 @@ ATTEMPTS: Final = 2
 
 
 _sources: Final[dict[str, str]] = {}
-"""Where each name was last found: HOSTS, or a name of its search order."""
+"""Where each of the latest NAMES_MAX names was found: HOSTS, or a name of its search order."""
 
 
 class LookupFailed(Exception):
@@ -58,7 +60,7 @@ def records(name: str, kind: str) -> list[Any]:
             if full_name == source or source not in order:
                 failure = error
         else:
-            _sources[name] = full_name
+            _note_source(name, full_name)
             return found
     if failure is not None:
         raise Unanswered(f"lookup {name}: {failure}") from failure
@@ -67,7 +69,14 @@ def records(name: str, kind: str) -> list[Any]:
 
 def note_answer(name: str, canonical_name: str) -> None:
     """Record that the C library has found *name*."""
-    _sources[name] = HOSTS if _is_listed(name) else f"{canonical_name}."
+    _note_source(name, HOSTS if _is_listed(name) else f"{canonical_name}.")
+
+
+def _note_source(name: str, source: str) -> None:
+    _sources.pop(name, None)  # so that it becomes the latest
+    _sources[name] = source
+    for old in list(_sources)[:-NAMES_MAX]:
+        _sources.pop(old, None)  # another thread may have removed it
 
 
 def is_in_hosts(name: str) -> bool:

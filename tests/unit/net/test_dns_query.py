@@ -87,6 +87,16 @@ def test_odd_lines_are_skipped_and_changes_take_effect(resolv_conf, monkeypatch,
     assert (resolver.nameservers, list(map(str, resolver.search))) == (["127.0.0.2"], ["one."])
 
 
+def test_the_sources_of_only_the_latest_names_are_kept(zone, monkeypatch):
+    monkeypatch.setattr(dns_query, "NAMES_MAX", 2)
+    for name in "abac":
+        dns_query.note_answer(name, name)
+    assert list(dns_query._sources) == ["a", "c"]
+    zone["d.test"] = ["10.0.0.1"]
+    found("d.test")
+    assert list(dns_query._sources) == ["c", "d.test"]
+
+
 def result(lookup):
     with lookup:
         lookup.wait(60)
