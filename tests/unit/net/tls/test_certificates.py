@@ -9,9 +9,10 @@ import pytest
 from actcd.net.tls.certificates import (
     RevocationList,
     UnreadableList,
+    alternatives,
     common_name_in,
+    confirmed_name,
     fits_address,
-    fits_names,
     is_allowed,
     names_host,
 )
@@ -99,10 +100,13 @@ def test_addresses() -> None:
 )
 def test_names_in_dns(names: dict[str, list[str]], addresses: dict[str, list[str]], expected: bool) -> None:
     """Lookups in either direction suffice. Wildcards match only reverse lookups, there at any depth, as in Go."""
-    found = fits_names(
-        CERTIFICATE, "10.0.0.1", lambda host: names.get(host, ()), lambda name: addresses.get(name.lower(), ())
+    found = confirmed_name(
+        alternatives(CERTIFICATE, "DNS"),
+        "10.0.0.1",
+        lambda host: names.get(host, ()),
+        lambda name: addresses.get(name.lower(), ()),
     )
-    assert found is expected
+    assert bool(found) is expected
 
 
 def test_revocation_list(tmp_path: Path) -> None:

@@ -18,6 +18,7 @@ import structlog
 from structlog.testing import CapturingLogger
 
 from actcd.daemon.logging.rates import RateLimit
+from actcd.net import dns_query
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import Call, HttpRequest, HttpResponder, Limits, Routes
 from actcd.net.tls import handshake as door
@@ -302,6 +303,34 @@ def test_a_certificate_for_another_address(pki: Pki, monkeypatch: pytest.MonkeyP
                     "the certificate is not valid for the client's address 127.0.0.1",
                 )
             ]
+
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize(
+    ("name", "question"), [("peer.test", ("peer.test", "A")), ("*.test", ("1.0.0.127.in-addr.arpa.", "PTR"))]
+)
+def test_a_peer_whose_address_dns_has_confirmed_is_served_until_dns_denies_it(pki, monkeypatch, name, question):
+    """The C library returns nothing both for a failure and for a denial."""
+    state = "fails"
+
+    def records(*asked):
+        if state == "fails" or asked != question:
+            raise dns_query.Unanswered
+        return []
+
+    monkeypatch.setattr(door, "addresses_of", lambda _name: ["127.0.0.1"] if state == "confirms" else [])
+    monkeypatch.setattr(door, "names_of", lambda _host: ["any.test"] if state == "confirms" else [])
+    monkeypatch.setattr(door, "names_in_hosts", lambda _host: ["peer.test"] if state == "listed" else [])
+    monkeypatch.setattr(dns_query, "records", records)
+    context = pki.context(pki.authority.issue("peer", dns=(name,), addresses=()))
+
+    async def run():
+        nonlocal state
+        async with Served(pki.files(), address_must_fit=True, for_peers=True) as served:
+            for step in ("-fails", "+confirms", "+fails", "+fails", "-denies", "-fails", "+listed", "-fails"):
+                state = step[1:]
+                assert (await served.answer(context)).startswith(b"True") == step.startswith("+"), step
 
     asyncio.run(run())
 
