@@ -53,7 +53,8 @@ RECHECK_POLLS: Final = 60
 REFUSAL_CHARACTERS_MAX: Final = 500
 """The longest cause of a refusal that a seat's report quotes. The log has all of it."""
 EMPTIED: Final = "the file has no setting any more: put its content back, or write at least one setting"
-"""A start would succeed, but with defaults. Only the running member knows that the file had settings."""
+DATA_DIR_LOST: Final = "the file has no data-dir any more, so a start would not find the data: put that key back"
+"""With either fault, a start would succeed, but with defaults. Only the running member knows the former settings."""
 
 
 class Check(Protocol):
@@ -240,8 +241,8 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
         except (ConfigError, ExtensionLoadError) as refused:
             self._load_fault = without_secrets(str(refused))
             return
-        if NO_SETTING in loaded.notes and NO_SETTING not in file.loaded.notes:
-            self._load_fault = EMPTIED
+        if loss := self._loss_in(loaded):
+            self._load_fault = loss
             return
         is_news, self._load_fault = is_asked or bool(self._load_fault), ""
         known = (*file.loaded.notes, *notes_of(file.extensions))
@@ -258,6 +259,15 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
             self._publish()
             self._logger.info("reloaded the configuration file", path=file.path, changed=list(changed))
 
+    def _loss_in(self, new: Loaded) -> str:
+        """Return EMPTIED or DATA_DIR_LOST if one of them applies to the *new* file."""
+        old, working_dir = self._file.loaded, self._file.machine.working_dir()
+        if NO_SETTING in new.notes and NO_SETTING not in old.notes:
+            return EMPTIED
+        is_removed = new.data_dir_choice.is_default and not old.data_dir_choice.is_default
+        is_moved = Path(working_dir, new.config.member.data_dir) != Path(working_dir, self._config.member.data_dir)
+        return DATA_DIR_LOST if is_removed and is_moved else ""
+
     def _begin_check(self) -> None:
         self.teardown()
         self._checked_at = self._polls_count
@@ -265,7 +275,7 @@ class ReloadActor(NodeActor[PollFile | ReloadNow]):
 
     def _conclude(self, fault: str) -> None:
         """Take the result of a check, and log it unless it is known."""
-        fault = EMPTIED if self._load_fault == EMPTIED else fault
+        fault = self._load_fault if self._load_fault in {EMPTIED, DATA_DIR_LOST} else fault
         self._start_fault, self._is_checking, self._checked_at = without_secrets(fault), False, self._polls_count
         faults, path = (self._load_fault, self._start_fault), self._file.path
         if faults == self._logged:

@@ -388,6 +388,24 @@ def test_a_file_that_loses_all_its_settings_is_refused_and_fails_a_strict_check(
     assert file.updates() == [update._replace(refusal="")]
 
 
+def test_a_file_that_loses_its_data_dir_is_refused(file):
+    """The next start would begin empty in the default folder."""
+    file.rename("name: one\n")
+    assert [line["event"] for line in file.poll(RECHECK_POLLS + 6)] == [REFUSED]
+    (update,) = file.updates()
+    assert "no data-dir any more" in update.refusal
+    file.rename("name: one\ndata-dir: one.etcd\n")
+    assert NEEDS_RESTART in [line["event"] for line in file.poll(6)]
+    assert file.updates() == [update._replace(refusal="")]
+
+
+def test_a_data_dir_that_names_the_default_folder_may_be_removed(tmp_path, monkeypatch):
+    monkeypatch.setitem(globals(), "FIRST", "name: one\ndata-dir: ./one.etcd/\n")
+    file = Followed(tmp_path)
+    file.rename("name: one\n")
+    assert REFUSED not in [line["event"] for line in file.poll(6)]
+
+
 def test_a_member_that_has_started_with_only_comments_follows_its_file(tmp_path, monkeypatch):
     monkeypatch.setitem(globals(), "FIRST", "#name: default\n")
     file = Followed(tmp_path)
