@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import fcntl
 from contextlib import suppress
 from pathlib import Path
@@ -45,23 +46,32 @@ def _expect_own_data(loaded: Loaded) -> None:
                 f"there is no data in {data_dir}, but {folder} has a member's, and {key}, which names it, is ignored: "
                 f"set data-dir to that folder, or remove {key}"
             )
-    others = []
-    with suppress(PermissionError):
-        others = files_in(data_dir.parent, "*.etcd") if choice.is_default else []
-    for other in others:
+    for other in _former_folders(data_dir.parent) if choice.is_default else ():
         if _has_member(other) and _may_be_own(other, config) and not _is_in_use_by_another(other, config):
             raise DataDirectoryError(
                 f"there is no data in {data_dir}, but {other} may have this member's, from before a change of its "
-                "name: set data-dir to the folder that you mean"
+                "name or data-dir: set data-dir to the folder that you mean"
             )
 
 
+def _former_folders(working_dir: Path) -> list[Path]:
+    """Return the default folders of other names, and *working_dir* if it has a store, as under the systemd unit."""
+    found = []
+    with suppress(PermissionError):
+        found += files_in(working_dir, "*.etcd")
+        if is_file(working_dir / "member/db/CURRENT") or is_file(working_dir / _ETCDS_STORE):
+            found.append(working_dir)
+    return found
+
+
 def _has_member(data_dir: Path) -> bool:
-    """Whether *data_dir* has a member.  One that only another user can read is not ours."""
+    """Whether *data_dir* has a member.  One that only another user can read is not ours, nor is a loop of links."""
     try:
         return is_folder(data_dir / "member")
-    except PermissionError:
-        return False
+    except OSError as error:
+        if isinstance(error, PermissionError) or error.errno == errno.ELOOP:
+            return False
+        raise
 
 
 def _may_be_own(data_dir: Path, config: Config) -> bool:

@@ -1,5 +1,6 @@
 """A member serves its data with the protection that was asked for, or stops. `check-config` says so beforehand."""
 
+import shutil
 from contextlib import closing
 
 import pytest
@@ -72,6 +73,16 @@ def test_a_changed_name_does_not_start_an_empty_member(member, tmp_path):
     assert member.use({"name": "new", "data-dir": "old.etcd"}).value() == "kept"
     assert member.use({"name": "new"}).check()[0] == 1
     assert member.use({"name": "new", "data-dir": "new.etcd"}).check()[0] == 0
+
+
+@pytest.mark.extended
+def test_a_member_whose_data_is_in_its_working_directory_needs_its_data_dir(member, tmp_path):
+    """The systemd unit has that working directory."""
+    (tmp_path / "member/db").mkdir(parents=True)
+    assert member.use({}).check()[0] == 0, "any project may have such folders"
+    shutil.rmtree(tmp_path / "member")
+    member.use({"data-dir": str(tmp_path)}).value("kept")
+    member.use({}).assert_refused(f"no data in {tmp_path}/default.etcd", f"{tmp_path} may have")
 
 
 @pytest.mark.extended

@@ -51,13 +51,20 @@ def test_a_failing_data_directory_is_not_passed_over_for_an_empty_one(tmp_path, 
 
 
 @pytest.mark.parametrize("failing", ["new.etcd", "former.etcd"])
-def test_a_member_does_not_start_empty_while_its_data_may_be_on_a_failing_disk(tmp_path, failing):
+def test_a_member_does_not_start_empty_while_its_data_may_be_on_a_failing_disk(tmp_path, monkeypatch, failing):
+    def stat(path, original=os.stat, **options):
+        if failing in str(path):
+            raise OSError(errno.EIO, os.strerror(errno.EIO), str(path))
+        return original(path, **options)
+
     loaded = SimpleNamespace(
         config=SimpleNamespace(member=SimpleNamespace(data_dir=tmp_path / "new.etcd")),
         data_dir_choice=SimpleNamespace(objection="", ignored=(), is_default=True),
     )
+    (tmp_path / "loop.etcd").symlink_to("loop.etcd")
+    (tmp_path / failing).mkdir()
     expect_own_data(loaded)
-    fail(tmp_path / failing)
+    monkeypatch.setattr(os, "stat", stat)
     with pytest.raises(DataDirectoryError, match=f"cannot read the data directory: .*{failing}"):
         expect_own_data(loaded)
 
