@@ -146,7 +146,7 @@ INLINE_BYTES_MAX: Final = 64 * 1024
 """Larger bodies are parsed by a worker.  Small objects take a microsecond each, and would hold up the event loop."""
 
 MESSAGES_MAX: Final = 10_000
-"""Most messages of one body that are forwarded; the rest is ignored."""
+"""Most messages of one body."""
 
 TIMEOUT_UNITS_S: Final = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
 TIMEOUT_MIN_S: Final = 1e-6
@@ -412,11 +412,13 @@ def decoded(kind: type[Message], body: bytes, *, many: bool, txn_ops_max: int = 
             message = kind()
             fill(message, value)
             messages.append(message.SerializeToString())
-            if not many or len(messages) == MESSAGES_MAX:
+            if not many or len(messages) > MESSAGES_MAX:
                 break
     except (JsonFault, RecursionError) as error:
         if not messages:
             raise (error if isinstance(error, JsonFault) else JsonFault("exceeded max depth")) from None
+    if len(messages) > MESSAGES_MAX:
+        raise JsonFault(f"the body has more than {MESSAGES_MAX} messages: send them in several requests")
     return messages if messages or many else [b""]
 
 

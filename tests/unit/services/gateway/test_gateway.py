@@ -103,8 +103,14 @@ def test_a_large_body_is_read_by_a_worker() -> None:
     gone.done = True
     site.node.run_jobs()
     assert len(site.service.calls) == 1
-    site.ask("/v3/watch", b"{}" * (INLINE_BYTES_MAX + 1))
-    site.node.run_jobs()
+
+
+def test_a_body_with_too_many_messages_is_refused_as_a_whole() -> None:
+    """A client would not notice that its further leases are not renewed."""
+    site = Site()
+    refused = site.ask("/v3/lease/keepalive", b"{}" * (MESSAGES_MAX + 1))
+    assert (refused.status, site.service.received) == (500, [])
+    site.ask("/v3/lease/keepalive", b"{}" * MESSAGES_MAX)
     assert site.service.received == [b""] * MESSAGES_MAX + ["half closed"]
 
 
