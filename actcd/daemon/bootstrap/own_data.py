@@ -79,8 +79,24 @@ def _may_be_own(data_dir: Path, config: Config) -> bool:
     name = data_dir.name.removesuffix(".etcd")
     if name in {each.name for each in config.seats.members} | {each.name for each in config.clustering.initial_cluster}:
         return False  # another member of this cluster
+    if _is_local_cluster(config) and _has_single_member(data_dir):
+        return False  # both are ways to try actcd, and have its default port
     ports, urls = {url.port for url in config.clustering.initial_advertise_peer_urls}, _peer_urls(data_dir)
     return urls is None or any(url.port in ports for url in urls)
+
+
+def _is_local_cluster(config: Config) -> bool:
+    """Whether *config* has several members, all on the loopback interface."""
+    initial = [each.peer_urls[0] for each in config.clustering.initial_cluster]
+    urls = [parse_url(seat.url) for seat in config.seats.members] or initial
+    return len(urls) > 1 and all(url.is_loopback for url in urls)
+
+
+def _has_single_member(data_dir: Path) -> bool:
+    try:
+        return len(_member_rows(data_dir)) == 1
+    except OSError, ValueError, BoltError:
+        return False
 
 
 def _is_in_use_by_another(data_dir: Path, config: Config) -> bool:

@@ -86,6 +86,24 @@ def test_a_member_whose_data_is_in_its_working_directory_needs_its_data_dir(memb
 
 
 @pytest.mark.extended
+def test_a_cluster_on_this_machine_may_begin_beside_a_single_member(member):
+    """The README runs `make run`, and then `make cluster`."""
+
+    def check(host):
+        seats = [f"a={member.peer_url}", f"b=http://{host}:1", f"c=http://{host}:2"]
+        return member.use({"name": "a", "members": seats, "initial-advertise-peer-urls": None}).check()[1]
+
+    member.use({"name": "a", "data-dir": "default.etcd"}).value("kept")
+    assert "is valid" in check("127.0.0.1")
+    assert "default.etcd may have" in check("192.0.2.1")
+    member.use({"name": "a", "data-dir": "default.etcd"}).start()
+    with Client(member.endpoint, timeout=START_TIMEOUT_S) as client:
+        client.admin.add_member("http://127.0.0.1:1", learner=True)
+    member.stop()
+    assert "default.etcd may have" in check("127.0.0.1")
+
+
+@pytest.mark.extended
 def test_other_members_may_have_their_default_folders_in_the_same_place(member, tmp_path):
     member.use({"name": "a"}).start()
     with closing(Typed(actcd(), tmp_path)) as other:
