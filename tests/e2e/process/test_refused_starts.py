@@ -1,5 +1,6 @@
 """A member serves its data with the protection that was asked for, or stops. `check-config` says so beforehand."""
 
+import shutil
 from contextlib import closing
 
 import pytest
@@ -72,6 +73,34 @@ def test_a_changed_name_does_not_start_an_empty_member(member, tmp_path):
     assert member.use({"name": "new", "data-dir": "old.etcd"}).value() == "kept"
     assert member.use({"name": "new"}).check()[0] == 1
     assert member.use({"name": "new", "data-dir": "new.etcd"}).check()[0] == 0
+
+
+@pytest.mark.extended
+def test_a_member_whose_data_is_in_its_working_directory_needs_its_data_dir(member, tmp_path):
+    """The systemd unit has that working directory."""
+    (tmp_path / "member/db").mkdir(parents=True)
+    assert member.use({}).check()[0] == 0, "any project may have such folders"
+    shutil.rmtree(tmp_path / "member")
+    member.use({"data-dir": str(tmp_path)}).value("kept")
+    member.use({}).assert_refused(f"no data in {tmp_path}/default.etcd", f"{tmp_path} may have")
+
+
+@pytest.mark.extended
+def test_a_cluster_on_this_machine_may_begin_beside_a_single_member(member):
+    """The README runs `make run`, and then `make cluster`."""
+
+    def check(host):
+        seats = [f"a={member.peer_url}", f"b=http://{host}:1", f"c=http://{host}:2"]
+        return member.use({"name": "a", "members": seats, "initial-advertise-peer-urls": None}).check()[1]
+
+    member.use({"name": "a", "data-dir": "default.etcd"}).value("kept")
+    assert "is valid" in check("127.0.0.1")
+    assert "default.etcd may have" in check("192.0.2.1")
+    member.use({"name": "a", "data-dir": "default.etcd"}).start()
+    with Client(member.endpoint, timeout=START_TIMEOUT_S) as client:
+        client.admin.add_member("http://127.0.0.1:1", learner=True)
+    member.stop()
+    assert "default.etcd may have" in check("127.0.0.1")
 
 
 @pytest.mark.extended
