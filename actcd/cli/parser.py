@@ -142,8 +142,9 @@ def _long_dash(word: str, options: Mapping[str, Option[Any]]) -> str:
 
 
 def _takes_default(command: Command, option: Option[Any], text: str) -> bool:
-    """Return False if a variable gives a command on files an output format that only other commands have."""
-    return not (command.ignored and option.choices) or text in option.choices
+    """Return False if a variable gives a command with output formats of its own one that only others have."""
+    has_own_choices = option.choices and (command.ignored or option in command.options)
+    return not has_own_choices or text in option.choices
 
 
 def _switches(command: Command) -> Iterator[str]:

@@ -34,6 +34,14 @@ def test_variables_for_other_commands_are_ignored():
     assert parsed("archive list url", ETCDCTL_WRITE_OUT="json")[WRITE_OUT] == "json"
 
 
+def test_export_ignores_a_format_of_other_commands_unless_it_is_a_flag():
+    assert WRITE_OUT not in parsed("export /a/", ETCDCTL_WRITE_OUT="table")
+    assert parsed("export /a/", ETCDCTL_WRITE_OUT="json")[WRITE_OUT] == "json"
+    for line, variable in (("export /a/ -w table", ""), ("get a", "jsno")):
+        with pytest.raises(BadFlag, match="write-out"):
+            parsed(line, ETCDCTL_WRITE_OUT=variable)
+
+
 @pytest.mark.parametrize(
     "line", ["snapshot restore file --endpoint=a", "cluster restore file --endpoints=a", "-d a cluster status"]
 )
