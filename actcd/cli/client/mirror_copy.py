@@ -12,10 +12,12 @@ from actcd.cli.client.quoting import quote
 from actcd.cli.names import has_etcds_name
 from actcd.client.blocking.lease import grant, revoke
 from actcd.client.blocking.retries import Retries
-from actcd.client.errors import RequestTooLarge
+from actcd.client.drivers.blocking import now
+from actcd.client.errors import PermissionDenied, RequestTooLarge
 from actcd.client.items import interval
 from actcd.client.methods import PUT, RANGE, REPEATABLE_TXN, TIME_TO_LIVE
 from actcd.client.paging import pages_of
+from actcd.core.restores import BUMP, REVISIONS_PER_S
 from actcd.proto import rpc_pb2 as rpc
 from actcd.proto.kv_pb2 import Event
 
@@ -49,6 +51,8 @@ class MirrorCopy:
         self._operations_max = operations_max
         self._retries = Retries(client.connections.calls, "the write to the destination")
         self._last_header: rpc.ResponseHeader | None = None
+        self._last_sent_s = 0.0
+        self._may_read = True
 
     def connect(self) -> None:
         """Connect, unless that has ever happened."""
@@ -91,6 +95,15 @@ class MirrorCopy:
         for at in range(0, len(operations), self._operations_max):
             self._write(operations[at : at + self._operations_max])
 
+    def check(self) -> None:
+        """Refuse a destination that was restored since the last write.  Without a read, only the next write does so."""
+        if self._last_header is not None and self._may_read:
+            key = self._there + b"\0"  # as a range, which no proxy answers by itself
+            try:
+                self._call(RANGE, rpc.RangeRequest(key=key, range_end=key + b"\0", count_only=True))
+            except PermissionDenied:
+                self._may_read = False
+
     def _operation(self, event: Event) -> rpc.RequestOp | None:
         key = self.key_of(event.kv.key)
         if event.type == Event.DELETE:
@@ -122,15 +135,26 @@ class MirrorCopy:
 
     def _call(self, method: Method, request: Message) -> None:
         self.connect()
+        sent_s = now()
         header = self._retries.persist(partial(self._client.connections.call, method, request)).header
-        last, self._last_header = self._last_header, header
-        if last is None or has_etcds_name():
+        if has_etcds_name():
             return
-        if header.cluster_id != last.cluster_id or header.revision < last.revision:
+        last, self._last_header = self._last_header, header
+        last_sent_s, self._last_sent_s = self._last_sent_s, sent_s
+        if last is not None and shows_restore(last, header, now() - last_sent_s):
             raise CommandError(
                 "the destination was restored or replaced, and may lack earlier changes: "
                 "start the mirror again without --rev"
             )
+
+
+def shows_restore(last: rpc.ResponseHeader, header: rpc.ResponseHeader, elapsed_s: float) -> bool:
+    """Whether two responses within *elapsed_s* are from different histories.
+
+    A restore may keep the cluster's id.  It then lowers the revision, or raises it by more than writes could have.
+    """
+    rise_max = min(REVISIONS_PER_S * (elapsed_s + 1), BUMP) / 2
+    return header.cluster_id != last.cluster_id or not 0 <= header.revision - last.revision <= rise_max
 
 
 def read_prefix(

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections import deque
 from threading import Condition
 from typing import TYPE_CHECKING, Final
@@ -34,7 +36,11 @@ class ReadAhead:
         workers.start(lambda: self._read(responses), "read ahead")
 
     def __iter__(self) -> Iterator[WatchResponse]:
-        while (message := self._take()) is not None:
+        return self.with_pauses(math.inf)
+
+    def with_pauses(self, pause_s: float) -> Iterator[WatchResponse]:
+        """Yield the responses, and an empty one after each *pause_s* without any."""
+        while (message := self._take(time.monotonic() + pause_s)) is not None:
             yield WatchResponse.FromString(message)
         if self._error is not None:
             raise self._error
@@ -45,11 +51,13 @@ class ReadAhead:
             self._is_over = True
             self._changed.notify_all()
 
-    def _take(self) -> bytes | None:
+    def _take(self, deadline_s: float) -> bytes | None:
         with self._changed:
             while not self._buffer:
                 if self._is_over:
                     return None
+                if time.monotonic() >= deadline_s:
+                    return b""
                 self._changed.wait(SIGNAL_POLL_S)
             message = self._buffer.popleft()
             self._free_bytes += len(message) + _OVERHEAD_BYTES

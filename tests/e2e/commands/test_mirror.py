@@ -1,5 +1,6 @@
 """The copy of `make-mirror` is complete, or the command says why not."""
 
+import subprocess
 import sys
 from contextlib import suppress
 from pathlib import Path
@@ -9,7 +10,7 @@ import pytest
 from actcd import Client
 from actcd.client import LeaseNotFound, Put, RequestTooLarge
 from tests.e2e.commands.background import PATIENCE_S, Backgrounds
-from tests.e2e.harness import Server, actcd, real_etcd, running
+from tests.e2e.harness import ACTCD, Server, actcd, real_etcd, running
 
 pytestmark = pytest.mark.e2e
 
@@ -146,4 +147,21 @@ def test_a_mirror_ends_when_its_destination_has_lost_the_copy(mirror, source, tm
         member.settings = {**member.settings, "data-dir": str(tmp_path / "empty")}
         member.start()
         source.put("d", "")
+        assert (command.exit_code(), "restored or replaced" in command.errors) == (1, True)
+
+
+def test_an_idle_mirror_ends_after_a_restore_that_keeps_the_id_of_its_destination(mirror, source, tmp_path):
+    backup = tmp_path / "backup.db"
+    with running(Server(actcd(), tmp_path / "member", SETTINGS)) as member, Client(member.endpoint) as copy:
+        copy.admin.snapshot(backup)
+        command = mirror(to=member)
+        for key in "ab":  # the response to the first write is processed before the second is sent
+            source.put(key, "")
+            command.wait_for(lambda key=key: copy.get(key), "the copy")
+        member.kill()
+        member.settings = {**member.settings, "data-dir": str(tmp_path / "restored")}
+        names = ("data-dir", "name", "initial-cluster", "initial-advertise-peer-urls")
+        flags = [f"--{name}={member.config()[name]}" for name in names]
+        subprocess.run([*ACTCD, "snapshot", "restore", backup, *flags], check=True, capture_output=True)
+        member.start()
         assert (command.exit_code(), "restored or replaced" in command.errors) == (1, True)
