@@ -193,21 +193,16 @@ def test_keep_alive_leaves_its_lease_after_a_signal_or_an_error(how, start, clie
 
 
 @pytest.mark.parametrize("name", ["actcd", "etcdctl"])
-def test_the_program_of_a_watch_gets_its_revision_and_runs_without_a_large_value(name, start, client, our_etcdctl):
-    """Called as etcdctl, it passes the store's revision, and fails."""
+def test_the_program_of_a_watch_gets_its_revision_and_never_lacks_its_value(name, start, client, our_etcdctl):
+    """Called as etcdctl, it passes the store's revision."""
     first, large, last = (client.put("k", value) for value in ("a", b"\xff" * 1_000_000, ""))
     script = 'echo "event $ETCD_WATCH_REVISION ${ETCD_WATCH_VALUE-unset}" >&2'
     tool = ACTCD if name == "actcd" else [our_etcdctl]
     command = start("watch", "k", f"--rev={first}", "--", "sh", "-c", script, tool=tool)
-    if name == "etcdctl":
-        assert (command.exit_code(), command.errors.splitlines()[0]) == (1, f'event {last} "a"')
-        return
-    command.wait_for(lambda: f'event {last} ""' in command.errors, "the last event")
-    assert command.errors.splitlines()[:-1] == [
-        f'event {first} "a"',
-        f"Warning: ETCD_WATCH_VALUE is not set for revision {large}, because it is too large",
-        f"event {large} unset",
-    ]
+    assert command.exit_code() == 1
+    event, error = command.errors.splitlines()
+    assert event == f'event {first if name == "actcd" else last} "a"'
+    assert f"revision {large} is too large" in error
 
 
 def test_a_listener_prints_a_brief_leader_and_outlasts_a_compaction(start, member, client):
