@@ -46,7 +46,7 @@ def _help_lines(command: Command, path: str) -> Iterator[str]:
         yield from (f"  {example}" for example in command.examples)
     yield from option_lines("Common flags", command.shared)
     if command.ignored:
-        yield "\nOther global flags of etcdctl, such as --endpoints, are accepted and have no effect."
+        yield "\nOther global flags of etcdctl, such as --debug, are accepted and have no effect."
 
 
 def option_lines(title: str, options: Sequence[Option[Any]]) -> Iterator[str]:
