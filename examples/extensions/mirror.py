@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from actcd.client import Client, Delete, Key, Put
+from actcd.client import Client, Delete, Get, Key, Put
 from actcd.extension import ExtensionActor
 
 BATCH = 100  # etcd accepts 128 operations and 1.5 MiB in a transaction: lower this for large values
@@ -38,4 +38,8 @@ class Mirror(ExtensionActor):
 
     def write(self, position, writes):
         fence = self.options.fence
-        self.target.txn(when=[Key(fence).value > position], otherwise=[Put(fence, position), *writes])
+        late = self.target.txn(
+            when=[Key(fence).value > position], then=[Get(fence)], otherwise=[Put(fence, position), *writes]
+        )
+        if late and (seen := late.item(0)) and int(seen.text.partition("/")[0]) > self.node.term:
+            raise RuntimeError(f"{fence} has a later term: after a restore of the source, delete it in the target")
