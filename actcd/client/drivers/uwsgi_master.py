@@ -4,7 +4,8 @@ By default, uWSGI forks without taking the GIL and without Python's hooks.  If a
 hangs for ever.  So this module turns on uWSGI's option for these hooks.  Mules, spoolers and mounts, which that option
 does not cover, get a weaker protection.
 
-Green threads do not hold the GIL at a fork, but the master never runs them after the import.
+Green threads do not hold the GIL at a fork, but the master never runs them after the import.  With --daemonize2, no
+thread outlasts the import, because its process exits.
 """
 
 from __future__ import annotations
@@ -23,38 +24,43 @@ SETTLE_S: Final = 0.2
 CRASH_WITH_HOOKS: Final = frozenset(("mule", "mules", "mount", "worker-mount"))
 """Options of uWSGI 2.0 whose code runs without the GIL once the hooks are on."""
 
-_green_master_id = 0
-"""The process id of the master, if it has started a green thread."""
+_halting_id = 0
+"""The id of the importing process, if its threads do not run after the import."""
 
 
 def prepare_for_fork(thread: threading.Thread) -> None:
     """Call this after starting *thread*.  It acts only while uWSGI imports the application."""
-    global _green_master_id  # noqa: PLW0603 - the state of the process
+    global _halting_id  # noqa: PLW0603 - the state of the process
     uwsgi = sys.modules.get("uwsgi")
     if uwsgi is None or hasattr(uwsgi, "__file__") or not hasattr(uwsgi, "worker_id"):  # a program may have a stand-in
         return
     is_first_process = uwsgi.worker_id() == 0 and uwsgi.masterpid() in {0, os.getpid()}  # and so no mule or spooler
     if not is_first_process or threading.current_thread() is not threading.main_thread():
         return
-    if thread.native_id == threading.get_native_id():
-        _green_master_id = uwsgi.masterpid()
-    elif CRASH_WITH_HOOKS.isdisjoint(uwsgi.opt):
+    is_green = thread.native_id == threading.get_native_id()
+    if (is_green and uwsgi.masterpid()) or "daemonize2" in uwsgi.opt:
+        _halting_id = os.getpid()
+    if not is_green and CRASH_WITH_HOOKS.isdisjoint(uwsgi.opt):
         _turn_on_hooks()
     _forget_waiters_at_forks()
     time.sleep(SETTLE_S)
 
 
-def check_parent_renews() -> None:
-    """Call this in a child whose parent has leases or jobs.  It stops uWSGI if its master would lose them."""
-    if not _green_master_id or _green_master_id != os.getppid():
+def check_owner_renews(owner_id: int) -> None:
+    """Call this in a child of a process that has leases or jobs.  It stops uWSGI if that process would lose them."""
+    if owner_id != _halting_id:
         return
     uwsgi = sys.modules["uwsgi"]
-    if uwsgi.worker_id():  # 0 in a process that the import itself has forked
+    is_forked_by_import = not uwsgi.worker_id() and os.getppid() == owner_id
+    if not is_forked_by_import:
         logger().critical(
-            "stopping uWSGI: its master runs no green threads, so it would lose the leases, locks, registrations and "
+            "stopping uWSGI: with green threads or --daemonize2, it would lose the leases, locks, registrations and "
             "jobs that were created at import; give uWSGI --lazy-apps, or create them in a worker"
         )
-        uwsgi.stop()
+        try:
+            uwsgi.stop()
+        finally:  # a hook for forks would swallow the master's signal, and without a master there is none
+            os._exit(1)
 
 
 def _turn_on_hooks() -> None:

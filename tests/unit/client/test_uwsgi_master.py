@@ -49,3 +49,28 @@ def test_a_new_thread_prepares_for_the_forks_of_uwsgi(monkeypatch, uwsgi, on_mai
         with ThreadPoolExecutor(1) as pool:
             pool.submit(start).result()
     assert steps == expected
+
+
+@pytest.mark.parametrize(
+    ("option", "worker_id", "parent_id", "owner_id", "expected"),
+    [
+        ("daemonize2", 1, 20, 10, ["stop", "exit"]),
+        ("daemonize2", 0, 20, 10, ["stop", "exit"]),  # the hooks for forks run before a worker has its id
+        ("daemonize2", 0, 10, 10, []),  # a child of the import itself
+        ("daemonize2", 1, 30, 30, []),  # a child of a worker that has leases of its own
+        ("daemonize", 1, 10, 10, []),
+    ],
+)
+def test_uwsgi_is_stopped_if_the_process_with_the_leases_has_exited(
+    monkeypatch, option, worker_id, parent_id, owner_id, expected
+):
+    uwsgi, steps = uwsgi_with(option, "mule", master_id=lambda: 10), []
+    system = SimpleNamespace(getpid=lambda: 10, getppid=lambda: parent_id, _exit=lambda _: steps.append("exit"))
+    monkeypatch.setitem(sys.modules, "uwsgi", uwsgi)
+    for name, value in {"os": system, "_halting_id": 0, "_forget_waiters_at_forks": int, "SETTLE_S": 0}.items():
+        monkeypatch.setattr(uwsgi_master, name, value)
+    Background(lambda: None, "test").join()
+
+    vars(uwsgi).update(worker_id=lambda: worker_id, stop=lambda: steps.append("stop"))
+    uwsgi_master.check_owner_renews(owner_id)
+    assert steps == expected
