@@ -60,6 +60,8 @@ class PeerResponse(NamedTuple):
     body: bytes
     cluster_id: str = ""
     """In hexadecimal, if the response names one."""
+    is_restored: bool = False
+    """Whether the response says that the member's log begins with a restore."""
 
 
 class SetPromotionHandler(NamedTuple):

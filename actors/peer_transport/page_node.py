@@ -65,12 +65,14 @@ class PageNode(PeerNode):
         lease: Address[LeaseMessage],
         scheduler: Scheduler,
         clock: Clock,
+        is_restored: bool,
     ) -> None:
         self.cluster = MembershipUpdate((), (), "")
         """The applied membership, which the actor keeps up to date."""
         self._reply_to = reply_to
         self._replies = replies
         self._identity = identity
+        self._is_restored = is_restored
         self._lease = lease
         self._scheduler = scheduler
         self._clock = clock
@@ -101,6 +103,11 @@ class PageNode(PeerNode):
     @override
     def cluster_id(self) -> int:
         return self._identity.cluster_id
+
+    @property
+    @override
+    def is_restored(self) -> bool:
+        return self._is_restored
 
     @property
     @override

@@ -4,6 +4,7 @@ Each peer is asked for its list of members (see core/membership/lost_data.py):
 
     this member                  the peer's list             result
     has only its initial log     shows it as published       this member was emptied: it stops
+    has founded an empty store   comes from a restore        this member has missed the restore: it stops
     has published itself         shows it as never started   the peer lags, or is younger; its majority decides
 
 A new member accepts no peer without an answer. An established one does, because waiting could cost a majority.
@@ -22,7 +23,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.peer_transport import PeerRequest, PeerResponse
 from actcd.actors.messages.state_questions import CurrentCluster
-from actcd.core.membership.lost_data import emptied, founded_again, outlived, publications_in
+from actcd.core.membership.lost_data import emptied, founded_again, not_restored, outlived, publications_in
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
 from actcd.core.raft.confchange import members
 from actcd.core.raft.messages import EntryType, MessageType
@@ -168,6 +169,14 @@ class HistoryCheck:
             raise outlived(self._node.id, peer)
         self._accept(peer)
 
+    def _has_founding_log(self) -> bool:
+        """Whether the log has only the entries that found an empty store.
+
+        The snapshot of a restore has their last index and term, so raft would append to them, and send no data.
+        """
+        log = self._node.log
+        return self.is_new and log.first == 1 and log.last_term == BOOTSTRAP_TERM
+
     def _denies_start(self, published: dict[MemberId, bool] | None) -> bool:
         return published is not None and published.get(self._node.id) is False
 
@@ -182,6 +191,8 @@ class HistoryCheck:
 
         def with_answer(answer: object) -> None:
             if isinstance(answer, PeerResponse) and answer.status == HTTPStatus.OK and answer.cluster_id == own:
+                if answer.is_restored and self._has_founding_log():
+                    raise not_restored(self._node.id, peer)
                 then(peer, publications_in(answer.body))
             else:
                 then(peer, None)

@@ -26,6 +26,7 @@ from actcd.services.http.peer_requests import (
     MEMBERS_PATH,
     PROMOTE_PATH,
     RENEW_PATH,
+    RESTORED_HEADER,
     TIMES_PATH,
     promote_refusal,
 )
@@ -75,6 +76,10 @@ class PeerNode(Protocol):
     @property
     def is_downgrading(self) -> bool:
         """Whether a downgrade of the cluster is in progress."""
+
+    @property
+    def is_restored(self) -> bool:
+        """Whether this member's log begins with a restore."""
 
     def members_json(self, then: Callable[[bytes], None]) -> None:
         """Call *then* with the members as JSON."""
@@ -138,7 +143,8 @@ class PeerHandler:
         responder.reply(200, [JSON], version_body(self._node))
 
     def _members(self, _request: HttpRequest, responder: HttpResponder) -> None:
-        self._node.members_json(lambda body: responder.reply(200, [JSON, self._cluster_id], body))
+        restored = [(RESTORED_HEADER, "true")] if self._node.is_restored else []
+        self._node.members_json(lambda body: responder.reply(200, [JSON, self._cluster_id, *restored], body))
 
     def _confirmed_members(self, request: HttpRequest, responder: HttpResponder) -> None:
         self._node.catch_up(partial(self._members, request, responder))

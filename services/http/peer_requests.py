@@ -42,6 +42,8 @@ TIMES_PATH = "/leases/internal"
 MEMBERS_PATH = "/members"
 CONFIRMED_MEMBERS_PATH = "/actcd/members"
 """Lists the members after a linearizable read. etcd does not have this path."""
+RESTORED_HEADER = "x-actcd-restored"
+"""Comes with the members from a member whose log begins with a restore."""
 HASH_PATH = "/members/hashkv"
 
 _NOT_FOUND = "membership: ID not found"

@@ -321,3 +321,17 @@ def test_a_sole_voter_stops_only_for_a_leader_that_it_cannot_have_elected(node, 
 )
 def test_a_removal_is_believed_only_if_the_others_are_no_majority(voters, reporters, credible):
     assert is_removal_credible(voters, reporters) is credible
+
+
+def test_a_member_with_a_founding_log_stops_beside_a_restored_peer():
+    raft = Checked(is_new=True)
+    raft.receive(PRE_VOTE)
+    with pytest.raises(DataLost, match="member 2 was restored"):
+        raft.answer(page()._replace(is_restored=True))
+
+
+def test_an_established_member_accepts_a_restored_peer():
+    raft = Checked(is_new=False)
+    raft.receive(PRE_VOTE)
+    raft.answer(page(1)._replace(is_restored=True))
+    assert raft.sent() == [MessageType.PRE_VOTE_RESPONSE]

@@ -58,7 +58,7 @@ class SimPages:
         self._peers = peers
         self._clock = given["clock"]
         self._replies = PendingReplies(self, given["apply"])
-        shared = {name: given[name] for name in ("identity", "apply", "raft", "lease", "clock")}
+        shared = {name: given[name] for name in ("identity", "apply", "raft", "lease", "clock", "is_restored")}
         self._node = PageNode(self, self._replies, scheduler=scheduler, **shared)
         self.handler = PeerHandler(self._node)
         given["lease"].tell(SetPeerClient(peers, given["timeout_s"]))

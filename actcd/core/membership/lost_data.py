@@ -51,6 +51,14 @@ def emptied(local: MemberId, peer: MemberId) -> DataLost:
     )
 
 
+def not_restored(local: MemberId, peer: MemberId) -> DataLost:
+    return OwnDataLost(
+        f"member {local:x} has started without data, but member {peer:x} was restored from a backup. Stop this member, "
+        "and empty its data directory. Then restore the same backup for it, or start it with --initial-cluster-state "
+        "existing to get the data of the others"
+    )
+
+
 def founded_again(local: MemberId, leader: MemberId) -> DataLost:
     return OwnDataLost(
         f"member {local:x} has already been bootstrapped, but its data is not here: it is the only voter of its "

@@ -147,6 +147,30 @@ def test_a_restored_member_that_meets_two_empty_ones_is_not_blamed(members, back
     assert alarms(empty[0]) == [(0, AlarmType.CORRUPT)]
 
 
+@pytest.mark.parametrize("is_first", [False, pytest.param(True, marks=pytest.mark.extended)])
+def test_an_empty_member_stops_beside_restored_ones_and_raises_no_alarm(members, backups, is_first):
+    """Its founding log has the same indexes and terms as their snapshot, so raft would take it for equal."""
+    *restored, empty = members
+    for member in restored:
+        restore(member, backups[4])
+    if is_first:
+        empty.launch()
+        wait_for(lambda: any(empty.data_dir.glob("member/wal/*.wal")), FOUND_TIMEOUT_S, "it has founded its log")
+    start(restored)
+    assert (empty.process if is_first else empty.launch()).wait(FOUND_TIMEOUT_S) == 1
+    assert "was restored from a backup" in empty.log_path.read_text()
+    assert alarms(restored[0]) == []
+    empty.data_dir.rename(empty.directory / "aside")
+    if is_first:
+        restore(empty, backups[4])
+    else:
+        empty.settings["initial-cluster-state"] = "existing"
+    start([empty])
+    with Client(empty.endpoint) as client:
+        client.put("later", client.get("key4").text)
+    assert alarms(empty) == []
+
+
 @pytest.mark.extended
 def test_seats_with_their_own_backups_wait_for_a_restore_of_one_file(tmp_path, backups):
     with closing(Seats(tmp_path)) as seats:
