@@ -83,8 +83,6 @@ class Archive:
     that had begun by then. If that may be the history of another store, ChoiceNeeded is raised.
     """
 
-    _lists_all = True
-
     def __init__(
         self,
         url: str | os.PathLike[str] | Objects,
@@ -103,7 +101,7 @@ class Archive:
         self.objects = url
         if path := identity or os.environ.get(IDENTITY_VARIABLE):
             self.objects.identities = Identities(os.fspath(path))
-        self.listing = Listing(self.objects, timeline, is_whole=self._lists_all)
+        self.listing = Listing(self.objects, timeline)
 
     @property
     def catalog(self) -> Catalog:
@@ -249,15 +247,6 @@ class Archive:
         """Open the segments of the state at *point*."""
         cover = self.listing.again(lambda: self.listing.cover(point.timeline, point.revision))
         return State(point.revision, self.listing.open(cover.base), list(map(self.listing.open, cover.changes)))
-
-
-class LastStates(Archive):
-    """An archive of which only the last state of a timeline is read, so that its old changes are not listed.
-
-    It can miss a former writer's late upload (timelines/recent.py), so no restore uses it.
-    """
-
-    _lists_all = False
 
 
 class _Stretch(NamedTuple):

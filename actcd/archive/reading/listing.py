@@ -11,7 +11,6 @@ from actcd.archive.errors import ArchiveError, BrokenTimeline, ColdObject, Damag
 from actcd.archive.format.catalog import CHANGES, Catalog, NotCovered
 from actcd.archive.format.joins import check_last_overlap, intact_cover
 from actcd.archive.timelines.lineage import ChoiceNeeded, candidates, choice_needed, lines_of
-from actcd.archive.timelines.recent import list_recent
 from actcd.client.log import warn_once
 
 if TYPE_CHECKING:
@@ -32,12 +31,8 @@ _LISTINGS_MAX: Final = 20
 class Listing:
     """Can be used by several threads. All methods raise ArchiveError."""
 
-    def __init__(self, objects: Objects, chosen: int = 0, *, is_whole: bool = True) -> None:
-        """List *objects*. *chosen* is the only timeline of interest, unless it is 0.
-
-        Unless it *is_whole*, the listing is only good for last states. It gets the older changes if a read fails.
-        """
-        self._is_whole = is_whole
+    def __init__(self, objects: Objects, chosen: int = 0) -> None:
+        """List *objects*. *chosen* is the only timeline of interest, unless it is 0."""
         self.catalog = Catalog(())
         self.objects = objects
         self.chosen = chosen
@@ -50,7 +45,9 @@ class Listing:
 
     def refresh(self) -> None:
         """List the objects again."""
-        catalog = Catalog.of(self.objects.list()) if self._is_whole else list_recent(self.objects, self.catalog)
+        self._use(Catalog.of(self.objects.list()))
+
+    def _use(self, catalog: Catalog) -> None:
         lines = [each for each in lines_of(self.objects, catalog) if self.chosen in {0, each.number}]
         if not any(each.timeline.bases for each in lines):
             what = f"no timeline {self.chosen}" if self.chosen and catalog.timelines else "no archive"
@@ -83,11 +80,6 @@ class Listing:
                 self.refresh()
                 if before == [each.timeline.entries for each in self.lines]:
                     break
-            except (DamagedSegment, NotCovered) as error:
-                if isinstance(error, ChoiceNeeded) or not any(each.timeline.listed_from for each in self.lines):
-                    raise
-                self._is_whole = True  # an older base and its changes may lead to the same state
-                self.refresh()
         return read()
 
     def cover(self, timeline: int, revision: int) -> Cover:

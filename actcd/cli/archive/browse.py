@@ -16,7 +16,6 @@ from actcd.cli.archive.common import (
     filled_option,
     moment,
     opened,
-    opened_for_state,
     other_timelines,
     place,
     print_note,
@@ -106,7 +105,7 @@ def _get(given: Invocation) -> None:
     if options.values_only and options.how != "simple":
         raise CommandError("print-value-only is only for `--write-out=simple`", EXIT_BAD_ARGUMENTS)
     with reported():
-        archive = opened_for_state(url, given)
+        archive = opened(url, given)
         (point,) = noted_points(archive, moment(given))
         if given[_PREFIX]:
             items = archive.range(key, at=point)

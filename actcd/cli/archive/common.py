@@ -15,7 +15,7 @@ from actcd.archive.buckets.places import read_place
 from actcd.archive.errors import ArchiveError
 from actcd.archive.format.encryption import IDENTITY_VARIABLE
 from actcd.archive.moments import read_moment, show_moment
-from actcd.archive.reading.archive import Archive, LastStates, date_of
+from actcd.archive.reading.archive import Archive, date_of
 from actcd.archive.timelines.retention import Policy
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
 from actcd.cli.command import Word
@@ -128,18 +128,12 @@ def objects_at(url: str) -> Objects:
     return objects
 
 
-def opened(url: str, given: Invocation, kind: type[Archive] = Archive) -> Archive:
+def opened(url: str, given: Invocation) -> Archive:
     """Open the archive. Raises ArchiveError."""
-    archive = kind(objects_at(url), timeline=given[TIMELINE], identity=given[IDENTITY])
+    archive = Archive(objects_at(url), timeline=given[TIMELINE], identity=given[IDENTITY])
     archive.listing.command = given.command_line
     archive.listing.warn = cache(print_note)
     return archive
-
-
-def opened_for_state(url: str, given: Invocation) -> Archive:
-    """Open the archive for reading only the state that the flags select. Raises ArchiveError."""
-    is_earlier = given[AT] or given[REVISION] or given[BEFORE_DELETE]
-    return opened(url, given, Archive if is_earlier else LastStates)
 
 
 def print_note(text: str) -> None:

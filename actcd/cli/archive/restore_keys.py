@@ -15,7 +15,7 @@ from actcd.cli.archive.common import (
     URL,
     YES,
     described,
-    opened_for_state,
+    opened,
     place,
     reported,
 )
@@ -56,7 +56,7 @@ def _restore_keys(given: Invocation) -> None:
             EXIT_BAD_ARGUMENTS,
         )
     with reported(), client_of(given) as client:
-        archive = opened_for_state(url, given)
+        archive = opened(url, given)
         header = client.call(METHODS["LeaseLeases"], LeaseLeasesRequest()).header
         if not given[_OTHER_CLUSTER]:
             _check_owner(archive, header.cluster_id)

@@ -6,13 +6,13 @@ from contextlib import contextmanager, suppress
 
 from actcd.archive.errors import ColdObject
 from actcd.archive.format.catalog import BASE, CHANGES, Entry, parse
-from actcd.archive.reading.archive import LastStates
 from actcd.archive.timelines.addresses import read_peer_urls
 from actcd.archive.timelines.identity import read_identity
 from actcd.archive.timelines.origin import read_origin
 from actcd.archive.timelines.retention import DAY_MS, HOUR_MS, Policy
 from tests.sim.archive.bucket import Access
 from tests.sim.archive.simulation import BASE_EVERY_S, Simulation
+from tests.support.last_states import LastStates
 
 FIRST_REVISION = 10**9
 """The earlier ones are for the old days."""

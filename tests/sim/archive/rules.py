@@ -11,12 +11,13 @@ from unittest.mock import patch
 
 from actcd.archive.errors import ArchiveError, ColdObject
 from actcd.archive.format.catalog import IDENTITY, parse
-from actcd.archive.reading.archive import Archive, LastStates
+from actcd.archive.reading.archive import Archive
 from actcd.archive.reading.copies import Copies
 from actcd.archive.reading.verify import verify
 from actcd.archive.timelines import recent, upkeep
 from tests.sim.archive.bucket import TIMEOUT_S, Access
 from tests.sim.archive.simulation import Simulation
+from tests.support.last_states import LastStates
 
 HOUR_MS = 120_000
 MARGIN_MS = 30_000

@@ -131,7 +131,7 @@ def test_users_that_were_archived_during_the_listing_are_found(source, restore, 
     assert (code, "are not in the archive" in output) == ((0, False) if is_archived else (1, True)), output
 
 
-def test_a_former_writers_late_upload_is_restored(source, restore, monkeypatch):
+def test_a_former_writers_late_upload_is_restored_and_read(source, restore, monkeypatch, capsys):
     """It begins hours before the newest base, and only it has the last revision."""
     monkeypatch.setattr(Folder, "page_count", 4)
     for hour in range(1, 7):
@@ -140,6 +140,8 @@ def test_a_former_writers_late_upload_is_restored(source, restore, monkeypatch):
     last = source.write((b"late", b""))
     source.save(4, BEGAN_MS + 7 * HOUR_MS)
     assert f"restored revision {last} " in restore()[1]
+    assert program.run(["archive", "get", source.objects.url, "late"], {}) == 0
+    assert capsys.readouterr().out.startswith("late")
 
 
 @pytest.mark.parametrize(("flags", "revision"), [((), 2 * BUMP + 3), (("--bump-revision=10",), 13)])

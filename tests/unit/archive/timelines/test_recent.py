@@ -8,7 +8,7 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.buckets.search import last_number
 from actcd.archive.errors import ColdObject
 from actcd.archive.format.catalog import BASE
-from actcd.archive.reading.archive import Archive, LastStates
+from actcd.archive.reading.archive import Archive
 from actcd.archive.reading.restoring import prepare
 from actcd.archive.timelines.pruning import plan_pruning
 from actcd.archive.timelines.recent import list_recent
@@ -16,6 +16,7 @@ from actcd.archive.timelines.retention import HOUR_MS, Policy
 from tests.sim.archive.bucket import Access, SimulatedBucket
 from tests.sim.archive.scheduler import Scheduler
 from tests.support.archives import BEGAN_MS, Source
+from tests.support.last_states import LastStates
 
 
 @pytest.fixture
@@ -105,8 +106,8 @@ def scrambled(path):
 def test_old_changes_are_listed_if_the_newest_base_is_damaged(bucket, tmp_path):
     source = write_hours(Access(bucket), 12)
     bucket.objects[Archive(source.objects).newest().bases[-1].path] = b""
-    assert restore(LastStates(source.objects), tmp_path).size.key_count == 36
-    assert LastStates(source.objects).get("first 1")
+    assert restore(Archive(source.objects), tmp_path).size.key_count == 36
+    assert Archive(source.objects).get("first 1")
 
 
 def test_a_restore_names_all_cold_segments_that_it_needs_and_no_others(bucket, tmp_path):
