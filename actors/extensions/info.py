@@ -37,3 +37,5 @@ class ExtensionInfo:
     later: Callable[[float, AnyDelivery], None]
     is_restored: bool = False
     history_id: Callable[[], int] = lambda: 0
+    failed_runs_s: dict[str, float] = field(default_factory=dict, kw_only=True)
+    """The monotonic time of the last failed run of each job, for the instance after a crash."""

@@ -439,10 +439,14 @@ class NodeApi[O = Any]:
         def run() -> None:
             if self.stopping.is_set():
                 return
+            is_done = False
             try:
-                if attempt(self, partial(report_failure, self, name, job), interval_s) is None:
-                    self.health.note_success(name)
-            finally:  # also after a crash, which the next instance would otherwise repeat at once
+                is_done = attempt(self, partial(report_failure, self, name, job), interval_s) is None
+            finally:
+                if not is_done and not self.stopping.is_set():
+                    period.note_failure()
+            if is_done:
+                self.health.note_success(name)
                 # An interrupted run stays due. Without a leader, the write would hold up the extension's other work.
                 if self.leader and not self.stopping.is_set():
                     attempt(self, period.begin, interval_s)

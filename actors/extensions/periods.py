@@ -1,10 +1,13 @@
 """The period of a job of `NodeApi.every`, which outlasts restarts and changes of the leader.
 
 Its beginning is an ordinary key beside the cursors of followers, so etcd can apply it, and no follower receives it.
+A failed run stores nothing. The job is therefore still due after a restart of the member, a change of its entry, or at
+another leader, and soon succeeds or counts as failing again.
 """
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
@@ -25,6 +28,8 @@ class Period:
     def __init__(self, info: ExtensionInfo, links: Links, job: str, interval_s: float) -> None:
         self._clock = info.clock
         self._links = links
+        self._job = job
+        self._failed_runs_s = info.failed_runs_s
         self._interval_s = interval_s
         member = member_suffix(info.member_name, is_shared=links.is_bound_to_term)
         self._key = f"{CURSORS}{info.name}{member}#{quote(job, safe='')}"
@@ -41,7 +46,12 @@ class Period:
         if left_s is None:
             self.begin()
         else:
-            self.first_wait_s = left_s
+            since_failure_s = self._clock.monotonic_s() - self._failed_runs_s.get(self._job, -inf)
+            self.first_wait_s = max(left_s, self._interval_s - since_failure_s)
+
+    def note_failure(self) -> None:
+        """Keep the instance after a crash from repeating the run at once."""
+        self._failed_runs_s[self._job] = self._clock.monotonic_s()
 
     def begin(self) -> None:
         """Store that a period begins now. The decimal point distinguishes the value from a follower's cursor."""

@@ -52,6 +52,13 @@ class Crashing(Hourly):
         raise ValueError("after its write")
 
 
+class Failing(Hourly):
+    def count(self):
+        super().count()
+        if not self.client.get("mended"):
+            raise OSError("the receiver is down")
+
+
 def runs(node, key="runs"):
     item = node.client.get(key)
     return int(item.text) if item else 0
@@ -97,6 +104,21 @@ def test_a_crash_does_not_repeat_the_job_before_its_next_period():
         assert runs(node) == 1
         with pytest.raises(ExtensionError):
             node.check_extensions()
+
+
+def test_a_failed_job_is_still_due_after_a_restart():
+    with Node(extensions=[entry(Failing, options={"every-s": 200})]) as node:
+        node.advance("270s")
+        assert runs(node) == 1
+        node.restart()
+        node.advance("70s")
+        assert runs(node) == 2
+        wait_for(lambda: len(logged(node, "extension-failing")) == 2, WAIT_S, "it counts as failing again")
+        node.client.put("mended", "yes")
+        for _ in range(2):
+            node.restart()
+            node.advance("10s")
+            assert runs(node) == 3
 
 
 @pytest.mark.parametrize(("every_s", "count"), [(UNSTORED_S_MAX, 0), (UNSTORED_S_MAX + 1, 1)])
