@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.cli.cluster.asking import ask_cluster, own_certificates
 from actcd.cli.cluster.repair import REPAIRS
-from actcd.cli.cluster.settings import SHARED, config_of
+from actcd.cli.cluster.settings import SHARED, config_of, with_flags
 from actcd.cli.cluster.showing import failing_extensions, status_json, status_text
 from actcd.cli.command import BadArguments, Command
 from actcd.cli.option import duration_option, text_option, write_out
@@ -40,7 +40,8 @@ _TIMEOUT = duration_option("timeout", "How long to wait; 0 waits without limit",
 def _status(given: Invocation) -> None:
     config = config_of(given)
     _, found = ask_cluster(config)
-    put_line(status_json(found) if given[_WRITE_OUT] == "json" else status_text(found, own_certificates(config)))
+    is_json = given[_WRITE_OUT] == "json"
+    put_line(status_json(found) if is_json else with_flags(status_text(found, own_certificates(config)), given))
     if found.tolerance < 0:
         sys.stdout.flush()
         raise NotUsable("too few members have answered" if found.is_unknown else "the cluster has no healthy majority")
@@ -55,7 +56,7 @@ def _wait(given: Invocation) -> None:
         if name and name not in {each.seat.name for each in found.seats}:
             raise BadArguments(f"{printable(name)} is not one of {names(each.seat for each in found.seats)}")
         incomplete = found.incomplete and f"it waits for {found.incomplete}"
-        reason = printable(why_not_stop(name, found) if name else incomplete)
+        reason = with_flags(printable(why_not_stop(name, found) if name else incomplete), given)
         if name and not reason and asked_s < began_s + NOTICED_WITHIN_S:
             # A script may have changed the member's files just before this command.
             time.sleep(max(began_s + NOTICED_WITHIN_S - time.monotonic(), 0.0))

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import re
+import shlex
 from typing import TYPE_CHECKING
 
 from actcd.cli.command import BadArguments
@@ -47,3 +49,9 @@ def config_of(given: Invocation, *, is_local: bool = False) -> Config:
         name = printable(config.member.name)
         raise BadArguments(f"{name} is not one of {names(listed)}: run this on a member's machine, or give --name")
     return config
+
+
+def with_flags(text: str, given: Invocation) -> str:
+    """Add the flags that name the members to each `actcd cluster` command in *text*, which members cannot know."""
+    flags = "".join(f" --{option.name}={shlex.quote(given[option])}" for option in SHARED if given[option])
+    return re.sub(r"`(actcd cluster [^`]*)`", lambda found: f"`{found[1]}{flags}`", text)
