@@ -44,7 +44,9 @@ FAMILIES: dict[str, Family] = {
     "actcd_archive_failures_total": Family("counter", "Failed attempts of the writer's jobs.", ("archive",)),
     "actcd_archive_lag_revisions": Family("gauge", "Known revisions that are not in the archive yet.", ("archive",)),
     "actcd_archive_lag_seconds": Family(
-        "gauge", "Age of the newest state that is in the archive completely.", ("archive",)
+        "gauge",
+        "Age of the newest state that is in the archive completely; +Inf if the writer has failed since its start.",
+        ("archive",),
     ),
     "actcd_archive_needs_choice": Family("gauge", "Whether a restore of this store needs --timeline.", ("archive",)),
     "actcd_archive_timeline": Family("gauge", "The timeline of this store; 0 if it has none.", ("archive",)),

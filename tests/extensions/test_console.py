@@ -264,6 +264,12 @@ def test_an_archive_that_is_far_behind_is_a_problem() -> None:
     ]
 
 
+def test_an_infinite_lag_is_shown_as_unknown():
+    values = {"lag_seconds": float("inf"), "failing_jobs": 1}
+    [archive] = archives_in(Snapshot([Sample(f"actcd_archive_{name}", values[name], ("/a",)) for name in values]))
+    assert (archive.lag_s, archive.is_lag_known) == (0, False)
+
+
 @pytest.mark.parametrize(
     ("state", "titles"),
     [

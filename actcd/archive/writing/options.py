@@ -35,7 +35,7 @@ class Status(NamedTuple):
     writing: bool = False
     """Whether this process writes the archive. Another one may do so."""
     lag_s: float = 0.0
-    """Age of the newest state that is in the archive completely."""
+    """Age of the newest state that is in the archive completely; infinite if the writer has only failed to learn it."""
     lag_revisions: int = 0
     revision: int = 0
     """The last revision in the archive."""

@@ -6,6 +6,7 @@ Between two readings, counters become rates and histograms become quantiles.  Pu
 from __future__ import annotations
 
 from collections import deque
+from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.extension import Distribution
@@ -236,7 +237,7 @@ def archives_in(seen: Snapshot) -> list[ArchiveState]:
     return [
         ArchiveState(
             url,
-            lag_s.get(url),
+            0.0 if lag_s.get(url) == inf else lag_s.get(url),  # JSON has no infinity; is_lag_known is False for it
             int(revisions.get(url, 0)),
             bool(writer.get(url)),
             int(timeline.get(url, 0)),

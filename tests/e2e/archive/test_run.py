@@ -317,3 +317,14 @@ def test_an_outage_of_an_hour_and_a_jump_of_the_clock_lose_nothing(make_server, 
     assert (objects.catalog.gaps, len(objects.catalog.timelines)) == ((), 1)
     assert_equal(server, objects, before + 30)
     assert_equal(server, objects)
+
+
+def test_a_writer_that_starts_during_an_outage_reports_no_small_lag(make_server, monkeypatch):
+    monkeypatch.setattr(job, "RETRY_S", 0.01)
+    objects, server = MemoryBucket(), make_server()
+    objects.is_down = True
+    with recording(server, objects) as (made, _):
+        wait_for(lambda: made.status().failing_count, WAIT_S, "an attempt has failed")
+        assert made.status().lag_s == float("inf")
+        objects.is_down = False
+        wait_for(lambda: made.status()[:2] == (True, 0), WAIT_S, "the archive has caught up")

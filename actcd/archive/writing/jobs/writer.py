@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING, Final, final, override
 
 from actcd.actors.runtime.actor import NodeActor
@@ -57,8 +58,8 @@ class WriterActor(NodeActor[object]):
         self._progress = WriterProgress()
         self._is_broken = self._is_stopping = False
         self._refusal: UnusableArchive | None = None
-        self._idle = Status()
-        """The state when the last session ended, or another writer was last seen."""
+        self._idle: Status | None = None
+        """The state when the last session ended, or another writer was last seen; None before that."""
         self._lag_from_ms = world.clocks().monotonic_ms
         """The monotonic time from which the lag of that state grows."""
 
@@ -113,9 +114,11 @@ class WriterActor(NodeActor[object]):
         errors = self._errors
         if self._session is not None:
             found = self._session.status()
+        elif self._idle is None and len(errors):  # the archive may have been behind long before this start
+            found = Status(lag_s=inf)
         else:
-            waited_ms = max(self._world.clocks().monotonic_ms - self._lag_from_ms, 0)
-            found = self._idle._replace(lag_s=self._idle.lag_s + waited_ms / 1000)
+            idle, waited_ms = self._idle or Status(), max(self._world.clocks().monotonic_ms - self._lag_from_ms, 0)
+            found = idle._replace(lag_s=idle.lag_s + waited_ms / 1000)
         return found._replace(error=errors.current, failing_count=len(errors), failure_count=errors.failure_count)
 
     def _begin(self, start: m.Acquired) -> None:
