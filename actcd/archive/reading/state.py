@@ -11,6 +11,7 @@ from itertools import chain
 from struct import Struct
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from actcd.core.apply.stored_lease import without_checkpoint
 from actcd.core.mvcc.record import key_of, succession
 from actcd.core.mvcc.upkeep.compaction import NEVER
 from actcd.core.mvcc.upkeep.hashing import HashKv
@@ -180,7 +181,8 @@ class State:
 
     def _leases(self) -> dict[int, bytes]:
         """Return the leases of the base, and those of keys since. Revoked ones among them have no keys, and expire."""
-        leases = {int.from_bytes(key, signed=True): value for key, value in self._base.bucket(_LEASE)}
+        stored = self._base.bucket(_LEASE)  # the archive does not record the renewals that clear a checkpoint
+        leases = {int.from_bytes(key, signed=True): without_checkpoint(value) for key, value in stored}
         for segment in self._changes:
             leases |= {lease.id: _lease(*lease) for lease in segment.leases}
         return leases

@@ -80,7 +80,7 @@ def spawn_listeners(
             passwords=passwords,
             tokens=tokens,
             make_engine=make_engine,
-            make_export=env.disk.make_export,
+            make_export=partial(env.disk.make_export, with_checkpoints=False),
             clock=env.clock,
             thread_s=time.thread_time,
             logger=logger,

@@ -10,6 +10,7 @@ import errno
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.apply.stored_lease import without_checkpoint
 from actcd.core.mvcc.key_encoding import Bucket, after
 from actcd.core.mvcc.record_parts import parts_of, sizes_of
 from actcd.core.progress import ReportProgress, ignore_progress
@@ -30,10 +31,17 @@ _PAUSES_PER_STEP: Final = 16
 """Pauses of the dry run in one call of Export.prepare(), which then takes a few milliseconds."""
 
 
-def export(view: View, path: Path, *, with_hash: bool = False, progress: ReportProgress = ignore_progress) -> int:
+def export(
+    view: View,
+    path: Path,
+    *,
+    with_hash: bool = False,
+    with_checkpoints: bool = True,
+    progress: ReportProgress = ignore_progress,
+) -> int:
     """Durably write *view* to a new file at *path*, and return its size in bytes. Raises OSError or Unwritable."""
     with new_file(path) as file:
-        buckets = dict(_buckets(view))
+        buckets = dict(_buckets(view, with_checkpoints=with_checkpoints))
         buckets[KEY_BUCKET] = _reported(buckets[KEY_BUCKET], view.revisions_bytes(), progress)
         return write_buckets(file, buckets.items(), with_hash=with_hash, progress=progress)
 
@@ -53,11 +61,11 @@ class Export:
     indexes. The view stays open until the last byte is read.
     """
 
-    def __init__(self, view: View) -> None:
+    def __init__(self, view: View, *, with_checkpoints: bool = True) -> None:
         """*view* must be pinned."""
         self._plan = BoltBuilder()
-        self._dry_run = _dry_run(view, self._plan)
-        self._pieces = _pieces(view, self._plan)
+        self._dry_run = _dry_run(view, self._plan, with_checkpoints=with_checkpoints)
+        self._pieces = _pieces(view, self._plan, with_checkpoints=with_checkpoints)
         self._piece = b""
         self._read_bytes = 0
         """Position in the piece."""
@@ -90,23 +98,26 @@ class Export:
         self._piece = b""
 
 
-def _buckets(view: View) -> list[tuple[bytes, Iterator[list[bytes]]]]:
+def _buckets(view: View, *, with_checkpoints: bool) -> list[tuple[bytes, Iterator[list[bytes]]]]:
     buckets = {KEY_BUCKET: view.revision_parts()}
     for bucket in Bucket:
-        buckets[bucket.bucket_name.encode()] = parts_of(view.reader.scan(bucket.prefix, after(bucket.prefix)), ())
+        rows = view.reader.scan(bucket.prefix, after(bucket.prefix))
+        if bucket is Bucket.LEASE and not with_checkpoints:
+            rows = ((key, without_checkpoint(lease)) for key, lease in rows)
+        buckets[bucket.bucket_name.encode()] = parts_of(rows, ())
     return [(name, buckets[name]) for name in sorted(buckets)]
 
 
-def _dry_run(view: View, plan: BoltBuilder) -> Iterator[None]:
-    for name, lists in _buckets(view):
+def _dry_run(view: View, plan: BoltBuilder, *, with_checkpoints: bool) -> Iterator[None]:
+    for name, lists in _buckets(view, with_checkpoints=with_checkpoints):
         yield from plan.skip_bucket(name, view.revision_part_sizes() if name == KEY_BUCKET else map(sizes_of, lists))
     plan.finish()
 
 
-def _pieces(view: View, plan: BoltBuilder) -> Iterator[bytes]:
+def _pieces(view: View, plan: BoltBuilder, *, with_checkpoints: bool) -> Iterator[bytes]:
     yield plan.head()
     builder = BoltBuilder()
-    for name, lists in _buckets(view):
+    for name, lists in _buckets(view, with_checkpoints=with_checkpoints):
         yield from builder.bucket(name, lists)
     last = builder.finish()
     assert builder.head() == plan.head(), "the dry run differs from the file"
