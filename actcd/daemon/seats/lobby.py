@@ -73,6 +73,7 @@ def lobby(
             own=seat.own,
             policy=seat.policy,
             free_bytes=seat.free_bytes,
+            backup=seat.backup,
             member=None,
             peers=sockets,
             process=seat.process,

@@ -90,6 +90,41 @@ def test_a_seat_rejoins_beside_its_snapshots_and_prunes_them(tmp_path):
         wait_for(lambda: not any(each.exists() for each in before), PATIENCE_S, "a continues the history")
 
 
+HANGING = """
+import os, time
+from actcd.extension import ExtensionActor
+
+class Hanging(ExtensionActor):
+    @classmethod
+    def local_backup(cls, options, member_name):
+        while os.path.exists(__file__ + ".hangs"):
+            time.sleep(0.1)
+        return ""
+"""
+
+
+@pytest.mark.long
+def test_a_backup_folder_that_hangs_delays_a_bootstrap_but_no_return(tmp_path):
+    entries = [backup(tmp_path / "backups", **{"every-s": 3600}), {"actor": "hanging:Hanging"}]
+    with closing(Seats(tmp_path, {"extensions": entries})) as seats:
+        for name in "abc":
+            (seats[name].directory / "hanging.py").write_text(HANGING)
+        hangs = seats["b"].directory / "hanging.py.hangs"
+        hangs.touch()
+        seats.write_list("abc")
+        seats.launch("abc")
+        seats.wait_until(lambda status: "b:(unknown" in status["waitingFor"], "the seats wait")
+        assert f"`actcd cluster restore FILE --config-file={seats['a'].file}`" in seats["a"].command("status").stdout
+        hangs.unlink()
+        seats["a"].stop()  # instead of a wait for its next attempt
+        seats.launch("a")
+        ids = seats.complete()
+        seats["b"].wipe()
+        hangs.touch()
+        seats.launch("b")
+        seats.complete(without=[ids["b"]])
+
+
 @pytest.mark.long
 @pytest.mark.extended
 def test_empty_seats_wait_although_the_first_has_never_saved_a_snapshot(tmp_path):
