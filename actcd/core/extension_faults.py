@@ -71,6 +71,10 @@ class Failures:
         """Return the last error of each work that has not succeeded since, however recent.  Requests are left out."""
         return [each.fault.error for each in self._streaks.values() if not each.is_request]
 
+    def has_recent(self, now_s: float) -> bool:
+        """Whether some work has failed since its last success. A request counts for a minute."""
+        return any(not each.is_request or now_s - each.last_s < ERRORS_FOR_S for each in self._streaks.values())
+
     def lasting(self, now_s: float) -> Fault | None:
         """Return the latest failure of the first work whose failures count."""
         return next((each.fault for each in self._streaks.values() if each.counts(now_s)), None)

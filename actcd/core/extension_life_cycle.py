@@ -124,3 +124,7 @@ class LifeCycle:
         if self.state is State.STOPPED and self._has_quit:
             return Fault(Cause.STOPPED)
         return self.failures.lasting(now_s)
+
+    def is_unsettled(self, now_s: float) -> bool:
+        """Whether the extension may soon count as failing: it has not started yet, or its last attempt has failed."""
+        return self.state in {State.WAITING, State.STARTING} or self.failures.has_recent(now_s)

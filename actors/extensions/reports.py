@@ -104,7 +104,8 @@ class Reports:
             case Describe():
                 message.requester.respond(self._statuses())
             case Collect():
-                samples = [sample for each in self._reviewed() for sample in _samples(each)]
+                now_s = self._clock.monotonic_s()
+                samples = [sample for each in self._reviewed() for sample in _samples(each, now_s)]
                 self._scrapes.begin(message, samples, self._keeper.connected_instances())
             case RegistryRead() | ScrapeTimeout():
                 self._scrapes.take(message)
@@ -147,11 +148,12 @@ def _failed_work(extension: Extension) -> list[FailedWork]:
     return [FailedWork(extension.name, error, samples) for error in extension.cycle.failures.errors()]
 
 
-def _samples(extension: Extension) -> list[Sample]:
+def _samples(extension: Extension, now_s: float) -> list[Sample]:
     name, instance, cycle = extension.name, extension.instance, extension.cycle
     return [
         Sample("actcd_extension_state", 1, (name, extension.shown_state)),
         Sample("actcd_extension_failing", int(extension.fault is not None), (name,)),
+        Sample("actcd_extension_unsettled", int(cycle.is_unsettled(now_s)), (name,)),
         Sample("actcd_extension_restarts_total", cycle.restarts, (name,)),
         Sample("actcd_extension_mailbox_depth", 0 if instance is None else instance.dispatcher.depth, (name,)),
         Sample("actcd_extension_calls_lost_total", extension.audit.lost_in_all, (name,)),

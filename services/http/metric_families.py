@@ -97,6 +97,9 @@ FAMILIES: dict[str, Family] = {
     "actcd_extension_mailbox_depth": Family("gauge", "Messages in an extension's mailbox.", ("extension",)),
     "actcd_extension_restarts_total": Family("counter", "Restarts of an extension after a crash.", ("extension",)),
     "actcd_extension_state": Family("gauge", "State of an extension; always 1.", ("extension", "state")),
+    "actcd_extension_unsettled": Family(
+        "gauge", "1 until an extension has started, and while its last attempt at some work has failed.", ("extension",)
+    ),
     "actcd_gc_full_collection_seconds_total": Family("counter", "Time for which full collections stopped all work."),
     "actcd_gc_full_collections_total": Family("counter", "Full garbage collections, after memory grew unexplained."),
     "actcd_limit_requests_total": Family(

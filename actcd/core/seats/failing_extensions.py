@@ -42,3 +42,7 @@ def failing_extensions(samples: Sequence[Sample]) -> tuple[FailingExtension, ...
     return tuple(
         FailingExtension(name, state, restarts.get(name, 0)) for (name, state), _ in family("state") if name in failing
     )
+
+
+def unsettled_extensions(samples: Sequence[Sample]) -> tuple[str, ...]:
+    return tuple(each.labels[0] for each in samples if each.family == "actcd_extension_unsettled" and each.value)

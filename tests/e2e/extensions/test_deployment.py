@@ -120,6 +120,28 @@ def test_a_second_version_with_a_new_option_is_deployed_under_writes(seats, defa
     assert all(set(acknowledged) <= seats.values(name).keys() for name in "abc")
 
 
+BROKEN_JOB = """
+    def setup(self):
+        self.node.every(0.1, self.upload)
+
+    def upload(self):
+        raise ConnectionRefusedError("a wrong address")
+"""
+
+
+@pytest.mark.extended
+def test_the_first_failure_of_a_second_version_stops_its_rollout(seats):
+    follow(INSTALL, seats["a"], FIRST + BROKEN_JOB)
+    follow(RESTART, seats["a"])
+    seats["a"].wait_for_log("a wrong address")
+    seats.wait_until(lambda status: "same extensions" in status["waitingFor"], "a is back")
+    wait_for(
+        lambda: "at its last attempt" in seats["b"].command("wait", "--safe-to-stop=b", "--timeout=3s").stderr,
+        PATIENCE_S,
+        "b is needed",
+    )
+
+
 def refuses(seats, name, value):
     with seats.client(name) as client:
         try:

@@ -30,6 +30,7 @@ def shown_with(**fields):
         (Status(writing=True, lag_s=90), "lacks the changes of the last 90 s"),
         (Status(writing=True, needs_choice=True), "restores this cluster only with --timeline"),
         (Status(failing_count=1), "has errors on b"),
+        (Status(failing_count=1, lag_s=float("inf")), "has errors on b"),
         (Status(), "has no writer"),
     ],
 )
@@ -92,5 +93,18 @@ def test_a_version_that_fails_on_one_member_is_not_rolled_out_further(module_of_
     scene.change("a", extensions=(ExtensionDigest("Flags", "entry", module_of_a),))
     scene.change("bc", extensions=(ExtensionDigest("Flags", "entry", "old"),))
     scene.change(failing_seats, failing_extensions=(FailingExtension("Flags-2", "backing off", 1),))
+    found = status(scene.survey, None)
+    assert "".join(name for name in "abc" if not why_not_stop(name, found)) == may_stop
+
+
+@pytest.mark.parametrize(
+    ("module_of_a", "unsettled_seats", "may_stop"), [("new", "a", "a"), ("old", "a", "abc"), ("new", "abc", "abc")]
+)
+def test_a_version_is_not_rolled_out_further_before_its_fault_counts(module_of_a, unsettled_seats, may_stop):
+    scene = Scene()
+    scene.change("a", extensions=(ExtensionDigest("Flags", "entry", module_of_a),))
+    scene.change("bc", extensions=(ExtensionDigest("Flags", "entry", "old"),))
+    scene.change(unsettled_seats, unsettled_extensions=("Flags-2",))
+    scene.answers |= {name: decode_answer(200, encode_report(scene.answers[name])) for name in "abc"}
     found = status(scene.survey, None)
     assert "".join(name for name in "abc" if not why_not_stop(name, found)) == may_stop

@@ -2,6 +2,7 @@
 
 import pytest
 
+from actcd.core.extension_faults import ERRORS_FOR_S, Cause, Fault
 from actcd.core.extension_life_cycle import BACK_OFF_FIRST_S, LifeCycle, State
 
 
@@ -44,3 +45,18 @@ def test_a_instance_that_was_stopping_anyway_does_not_hold_up_the_next_one(note)
 def test_a_crash_while_the_member_stops_causes_no_restart():
     cycle = LifeCycle()
     assert (crash(cycle, may_restart=False), cycle.state, cycle.restarts) == (None, State.STOPPED, 0)
+
+
+def test_an_extension_is_unsettled_until_it_runs_and_after_a_failure():
+    cycle, fault = LifeCycle(), Fault(Cause.ERRORING, "work")
+    assert cycle.is_unsettled(0)
+    cycle.begin(0, 0)
+    assert cycle.is_unsettled(0)
+    cycle.note_start()
+    assert not cycle.is_unsettled(0)
+    cycle.failures.note_failure(fault, 0, is_request=True)
+    assert (cycle.is_unsettled(ERRORS_FOR_S - 1), cycle.is_unsettled(ERRORS_FOR_S)) == (True, False)
+    cycle.failures.note_failure(fault, 0, is_request=False)
+    assert cycle.is_unsettled(ERRORS_FOR_S)
+    cycle.failures.note_success("work")
+    assert not cycle.is_unsettled(0)
