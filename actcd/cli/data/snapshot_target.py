@@ -73,15 +73,21 @@ def file_for(target: Target) -> Iterator[Path]:
 def _open_stream(name: str) -> int | None:
     """Return a new descriptor for standard output, another open descriptor, a pipe or a character device."""
     if name == _STANDARD_OUTPUT:
-        return os.dup(sys.stdout.fileno())
+        return _duplicate(sys.stdout.fileno())
     path = Path(name)
     if not exists(path):
         return None
     if (inherited := _descriptor_named(path)) is not None:
-        return os.dup(inherited)  # opening it again would fail for a socket, and lose the position in a file
+        return _duplicate(inherited)  # opening it again would fail for a socket, and lose the position in a file
     if is_pipe_or_device(path):
         return os.open(path, os.O_WRONLY | os.O_NOCTTY)
     return None
+
+
+def _duplicate(descriptor: int) -> int:
+    if descriptor == 1 and sys.__stdout__ is None:  # cli/process.py has put /dev/null there
+        raise CommandError("standard output is closed: name a file, or redirect the output")
+    return os.dup(descriptor)
 
 
 def _descriptor_named(path: Path) -> int | None:

@@ -128,6 +128,12 @@ def test_a_terminal_gets_no_snapshot(save):
     assert (done.returncode, b"is a terminal" in done.stderr) == (1, True)
 
 
+@pytest.mark.parametrize("name", ["-", "stdout"])
+def test_a_closed_standard_output_is_no_success(save, name):
+    done = save(name, preexec_fn=lambda: os.close(1))
+    assert (done.returncode, b"is closed" in done.stderr) == (1, True)
+
+
 def test_a_link_to_a_file_is_refused(save, tmp_path):
     (tmp_path / "real").write_text("yesterday")
     (tmp_path / "link").symlink_to("real")
