@@ -44,7 +44,9 @@ FAMILIES: dict[str, Family] = {
     "actcd_archive_failures_total": Family("counter", "Failed attempts of the writer's jobs.", ("archive",)),
     "actcd_archive_lag_revisions": Family("gauge", "Known revisions that are not in the archive yet.", ("archive",)),
     "actcd_archive_lag_seconds": Family(
-        "gauge", "Age of the newest state that is in the archive completely.", ("archive",)
+        "gauge",
+        "Age of the newest state that is in the archive completely; +Inf if the writer has failed since its start.",
+        ("archive",),
     ),
     "actcd_archive_needs_choice": Family("gauge", "Whether a restore of this store needs --timeline.", ("archive",)),
     "actcd_archive_timeline": Family("gauge", "The timeline of this store; 0 if it has none.", ("archive",)),
@@ -95,6 +97,9 @@ FAMILIES: dict[str, Family] = {
     "actcd_extension_mailbox_depth": Family("gauge", "Messages in an extension's mailbox.", ("extension",)),
     "actcd_extension_restarts_total": Family("counter", "Restarts of an extension after a crash.", ("extension",)),
     "actcd_extension_state": Family("gauge", "State of an extension; always 1.", ("extension", "state")),
+    "actcd_extension_unsettled": Family(
+        "gauge", "1 until an extension has started, and while its last attempt at some work has failed.", ("extension",)
+    ),
     "actcd_gc_full_collection_seconds_total": Family("counter", "Time for which full collections stopped all work."),
     "actcd_gc_full_collections_total": Family("counter", "Full garbage collections, after memory grew unexplained."),
     "actcd_limit_requests_total": Family(
