@@ -75,7 +75,7 @@ def test_a_route_or_guard_that_raises_at_each_request_is_failing_until_it_answer
         assert failing(node) == ["Divider"]
         assert f"handler={handler}" in logged(node, "extension-failing")[0]
         send(node, "-1")
-        assert failing(node) == []
+        wait_for(lambda: failing(node) == [], WAIT_S, "the success, which follows the response, is noted")
         with pytest.raises(ExtensionError):
             node.check_extensions()
 
