@@ -7,13 +7,14 @@ it.
 from __future__ import annotations
 
 import datetime as dt
-import ipaddress
 from typing import TYPE_CHECKING
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from actcd.net.tls.certificates import address_in
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -82,10 +83,8 @@ def key_usage(
 
 
 def _name(host: str) -> x509.GeneralName:
-    try:
-        return x509.IPAddress(ipaddress.ip_address(host))
-    except ValueError:
-        return x509.DNSName(host)
+    address = address_in(host)
+    return x509.DNSName(host) if address is None else x509.IPAddress(address)
 
 
 def validity_of(certificate: bytes) -> tuple[dt.datetime, dt.datetime]:

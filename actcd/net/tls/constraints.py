@@ -74,15 +74,10 @@ def _of_kind(name: x509.GeneralName, subtrees: Iterable[x509.GeneralName] | None
 
 def _matches(name: x509.GeneralName, domain: str, limit: Any, *, permits: bool) -> bool:
     if isinstance(name, x509.IPAddress):
-        return name.value in limit and _is_mapped(name.value) == _is_mapped(limit.network_address)
+        return name.value in limit
     if isinstance(name, x509.RFC822Name) and "@" in limit:
         return mailbox_in(name.value) == mailbox_in(limit)
     return _is_below(domain, limit.lower()) or (not permits and _may_be(domain, limit.lower()))
-
-
-def _is_mapped(address: object) -> bool:
-    """Whether this is an IPv4 address in the form of IPv6, which Go does not count as a part of ::/0."""
-    return getattr(address, "ipv4_mapped", None) is not None
 
 
 def _is_below(name: str, limit: str) -> bool:

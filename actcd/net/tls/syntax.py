@@ -114,7 +114,8 @@ def check_syntax(fields: Fields, key: object, extensions: Iterable[x509.Extensio
     for part in _contents(fields.issuer + fields.subject):
         for attribute in _contents(part):
             (_, kind), (tag, text) = elements(attribute)
-            _require(tag in _STRINGS and _STRINGS[tag].fullmatch(text), "string in the subject or issuer")
+            _require(tag in _STRINGS, "type of a value in the subject or issuer")  # Go 1.27 ignores such a value
+            _require(_STRINGS[tag].fullmatch(text), "string in the subject or issuer")
             _require(not _LARGE_ARC.search(kind), "object id in the subject or issuer")
     for extension in extensions:
         _check_extension(extension)
@@ -158,6 +159,7 @@ def _check_name(name: x509.GeneralName) -> None:
         host_in(name.value)
     elif isinstance(name, x509.IPAddress):
         _require(not hasattr(name.value, "netmask"), "IP address")
+        _check_not_mapped(name.value)
     elif isinstance(name.value, str):
         _require(name.value.isascii(), "alternative name: it must be in ASCII")
 
@@ -166,11 +168,17 @@ def _check_limit(limit: x509.GeneralName) -> None:
     value = limit.value
     if isinstance(limit, x509.IPAddress):
         _require(hasattr(value, "netmask"), "IP constraint")
+        _check_not_mapped(value.network_address)
     elif isinstance(limit, x509.RFC822Name) and "@" in value:
         mailbox_in(value)
     elif isinstance(value, str):
         is_address = isinstance(limit, x509.UniformResourceIdentifier) and address_in(value) is not None
         _require(value != "." and is_domain(value.removeprefix(".")) and not is_address, f"name constraint {value!r}")
+
+
+def _check_not_mapped(address: object) -> None:
+    """Refuse an IPv4 address in the form of IPv6. It would stand for that host, but escape the constraints for IPv4."""
+    _require(getattr(address, "ipv4_mapped", None) is None, f"address {address}: write it as IPv4")
 
 
 def _require(is_valid: object, part: str) -> None:

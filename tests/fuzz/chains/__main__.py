@@ -32,6 +32,8 @@ def is_documented(refusal, case, version):
     is_by_openssl = refusal.startswith("[SSL: CERTIFICATE_VERIFY_FAILED]")
     if is_by_openssl and case.is_intricate and len(case.shown) > 1:
         return True
+    if refusal.endswith("invalid type of a value in the subject or issuer"):
+        return case.is_malformed
     return case.is_malformed and "certificate: x509: " not in refusal  # net/tls/syntax.py must agree with Go
 
 

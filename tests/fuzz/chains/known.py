@@ -17,10 +17,10 @@ from tests.fuzz.chains.traits import (
 REQUIRED, RSA = policy_limits(0), TRAITS["RSA2048"]
 
 BAD_LEAVES = (
-    "version 4", "padded signature", "subject of type 4", "subject of type 26", "accent in type 18",
-    "universal string", "bit string", "surrogates", "network as a name", "relative revocation list", "repeated policy",
-    "malformed mappings", "large id of a use", "large id in the subject", "large id of an extension", "serial -5",
-    "large id of an access", "large policy limit", "large limit of any policy", "critical key id", "accent in type 22",
+    "version 4", "padded signature", "accent in type 18", "surrogates", "network as a name", "relative revocation list",
+    "repeated policy", "malformed mappings", "large id of a use", "large id in the subject", "large id of an extension",
+    "serial -5", "large id of an access", "large policy limit", "large limit of any policy", "critical key id",
+    "accent in type 22",
 )  # fmt: skip
 BAD_AUTHORITIES = (
     "SECP256K1", "compressed point", "RSA key without parameters", "RSA key for PSS", "RSA with a large exponent",
@@ -56,6 +56,8 @@ REFUSED = {
     "wildcard over an excluded URI": (names("uri:x://*.b.test"), limits([], ["uri:c.b.test"])),
     "partial wildcard over an excluded name": (names("dns:*c.b.test"), limits([], ["dns:c.b.test"])),
     "mapped address in a network of IPv6": (names("ip:::ffff:10.1.2.3"), limits(["ip:::/0"])),
+    "mapped address in an excluded network": (names("ip:::ffff:10.1.2.3"), limits([], ["ip:10.0.0.0/8"])),
+    "mapped network": ({}, limits([], ["ip:::ffff:10.0.0.0/104"])),
     "policy that was mapped away": (policies("a"), policies("a") | mappings("ab") | REQUIRED, {}),
     "mapping to any policy": ({}, policies("a") | mappings("a*"), {}),
     "forbidden mapping": (policies("ab"), policies("a") | mappings("ab"), policies("a") | policy_limits(0, 0), {}),

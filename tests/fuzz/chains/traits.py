@@ -122,15 +122,12 @@ TRAITS = {
     "long country": subject(b"Utopia", 19, "2.5.4.6"),
     "two values in a part of the subject": {"subject": name(attribute(b"a") + attribute(b"b"))},
     "large id in the subject": subject(b"a", 12, LARGE_ID),
-    **{f"subject of type {tag}": subject(b"12", tag) for tag in (2, 4, 18, 19, 20, 22, 26, 30)},
+    **{f"subject of type {tag}": subject(b"12", tag) for tag in (18, 19, 20, 22, 30)},
     **{f"accent in type {tag}": subject("é".encode(), tag) for tag in (12, 18, 19, 20, 22)},
-    "universal string": subject(b"\0\0\0a", 28),
-    "bit string": subject(b"\0a", 3, "2.5.4.45"),
     "surrogates": subject("\U0001f511".encode("utf-16-be"), 30),
     "broken UTF-8": subject(b"\xff"),
     "printable underscore": subject(b"a_b", 19),
     "no names": {NAMES: b""},
-    "empty names": extension(NAMES, sequence()),
     "critical names of another kind": extension(NAMES, sequence(general_name("folder:a")), TRUE),
     "network as a name": names("ip:10.0.0.0/8"),
     "short address": names("raw-ip:abc"),
@@ -155,7 +152,16 @@ TRAITS = {
     "large limit of any policy": any_policy_limit(2**63),
 }
 
+OTHER_TYPES = {
+    **{f"subject of type {tag}": subject(b"12", tag) for tag in (2, 4, 26)},
+    "universal string": subject(b"\0\0\0a", 28),
+    "bit string": subject(b"\0a", 3, "2.5.4.45"),
+}
+"""Go 1.27 ignores these values, and earlier releases refuse them. So does actcd, which might take one for a user."""
+
 MALFORMED = {
+    **OTHER_TYPES,
+    "empty names": extension(NAMES, sequence()),
     "signature with null parameters": {"parameters": NULL},
     "version 1 with extensions": {"version": b""},
     "version 2": {"version": element(0xA0, integer(1)), "has_extensions": False},

@@ -241,6 +241,12 @@ def test_a_members_own_file_adds_its_advertised_name_but_not_its_host_to_the_oth
     assert holder(A).hosts == ["a.example.org", "localhost", "127.0.0.1", "::1", "public.example.org", "fd00::9"]
 
 
+def test_an_address_of_ipv4_is_never_written_as_ipv6(cert):
+    cert("--host", "::ffff:10.0.0.9")
+    assert holder(A).hosts[-1] == "10.0.0.9"
+    assert cert("--host", "::ffff:10.0.0.9").count("unchanged") == 4
+
+
 def test_a_host_is_removed_by_deleting_the_members_certificates(cert):
     cert("--host", "typo.example.org")
     for path in Path("certs").glob("*/member.pem"):

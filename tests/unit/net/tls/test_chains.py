@@ -14,7 +14,7 @@ from actcd.net.tls.chains import Authorities, Rejected
 from actcd.net.tls.context import ClientTls, ServerTls, TlsFiles
 from tests.fuzz.chains.generator import Generator, straight
 from tests.fuzz.chains.known import ACCEPTED, REFUSED
-from tests.fuzz.chains.traits import HOST, TRAITS
+from tests.fuzz.chains.traits import HOST, OTHER_TYPES, TRAITS
 
 
 def pem(ders):
@@ -54,6 +54,13 @@ def connect(server, client):
 @pytest.mark.parametrize("title", REFUSED)
 def test_a_chain_that_go_refuses_is_rejected(title):
     case = straight(*REFUSED[title])
+    with pytest.raises(Rejected):
+        verify(case.shown, case.trusted)
+
+
+@pytest.mark.parametrize("title", OTHER_TYPES)
+def test_a_subject_with_a_value_that_go_would_ignore_is_rejected(title):
+    case = straight(OTHER_TYPES[title], {})
     with pytest.raises(Rejected):
         verify(case.shown, case.trusted)
 
