@@ -101,5 +101,7 @@ class SimulationWithRules(Simulation):
     def check_restores(self):
         for number in (0, *self.bucket.stores):
             short, whole = (self._try(timeline=number, kind=kind) for kind in (LastStates, Archive))
+            if short and whole and short.is_exact:  # a warning can be about a segment that only the whole listing has
+                whole = whole._replace(is_exact=True)
             assert short == whole, f"the short listing gives {short}, and the whole one {whole}"
         super().check_restores()
