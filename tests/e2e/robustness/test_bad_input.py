@@ -239,6 +239,8 @@ def streams_agree(page: Page, theirs: list[Any], ours: list[Any]) -> bool:
         return True
     if "snapshot" in page.path and "etcdserver: too many requests" in str(ours):
         return True
+    if re.search(rb"}\s*null", page.body) and theirs[: len(ours)] == ours:  # at 3.7, it silently ends the requests
+        return True
     if re.search(rb'"filters":\s*\[[^]]*-\d', page.body) and "WatchRequest: illegal tag 0" in str(theirs):
         return "unmarshal" not in str(ours)
     if len(theirs) != len(ours):

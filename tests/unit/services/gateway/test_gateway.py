@@ -105,6 +105,12 @@ def test_a_large_body_is_read_by_a_worker() -> None:
     assert len(site.service.calls) == 1
 
 
+def test_null_ends_the_messages_of_a_stream_as_in_etcd_3_7() -> None:
+    site = Site()
+    site.ask("/v3/lease/keepalive", b"{}null{}")
+    assert site.service.received == [b"", "half closed"]
+
+
 def test_a_body_with_too_many_messages_is_refused_as_a_whole() -> None:
     """A client would not notice that its further leases are not renewed."""
     site = Site()
