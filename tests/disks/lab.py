@@ -99,7 +99,7 @@ class Member(Server):
 
     def up(self):
         self.launch()
-        assert self.serves(), f"STUCK: {self.process.error}"
+        assert self.serves(), f"STUCK: exit code {self.process.poll()}: {self.process.error}"
         return self
 
     def call(self, method, **request):
