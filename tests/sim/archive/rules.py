@@ -91,9 +91,6 @@ class SimulationWithRules(Simulation):
             except ArchiveError as error:
                 raise AssertionError(f"cold storage is reported as: {error}") from error
 
-    def _restore(self, at=None, timeline=0, slow_s=0.0, kind=None):
-        return super()._restore(at, timeline, slow_s, kind or (LastStates if at is None else Archive))
-
     def check_recovery(self):
         self.bucket.loses_response = lambda _: False
         super().check_recovery()
