@@ -159,11 +159,13 @@ def test_no_change_is_missed_and_no_refused_value_is_seen(tmp_path):
 
         edits_count = editor.result()
         for _ in range(2):  # the second time, the same change has the same revision
+            copy.delete("/fence")  # the mirror's step for a restore of its source
             restore(cluster.members, tmp_path / "backup.db")
             assert LAST not in contents(clients[0])
             wait_for(lambda: known_to(receiver) == contents(clients[0]), WAIT_S, "the receiver is rolled back")
             clients[0].put(LAST, 0)
             wait_for(lambda: known_to(receiver) == contents(clients[0]), WAIT_S, "a new change arrives")
+            wait_for(lambda: contents(copy) == contents(clients[0]), WAIT_S, "the mirror follows the restore")
         assert not any("extension-crashed" in member.log_path.read_text() for member in cluster.members)
         print(
             f"{nemesis.faults_count} faults, {len(truth)} revisions, {len(receiver.accepted)} hooks,",
