@@ -127,7 +127,7 @@ def evict(pid, folder):
             os.posix_fadvise(descriptor, 0, 0, os.POSIX_FADV_DONTNEED) if last else os.fsync(descriptor)
             os.close(descriptor)
         if not last:
-            process = os.pidfd_open(pid)
+            process = LIBC.syscall(434, pid, 0)  # pidfd_open, which some builds of Python lack
             for line in Path(f"/proc/{pid}/maps").read_text().splitlines():
                 if str(folder) in line:
                     low, high = (int(x, 16) for x in line.split()[0].split("-"))
