@@ -60,13 +60,12 @@ TOPICS: Final = (
     Topic(
         "a connection with",
         "the processor time of TLS handshakes",
-        "A bare server with Python's `ssl` already takes etcd's time with P-256, and 1.5 times that with P-384. "
-        "actcd's own verification of the chain is a sixth of its time.",
+        "A bare server with Python's `ssl` already takes at least etcd's time, and actcd also verifies the chain.",
     ),
     Topic(
         "the command get",
         "the processor time of short commands",
-        "Python with protobuf and sockets alone takes almost half of it, and actcd's own imports most of the rest.",
+        "Python with protobuf and sockets alone takes much of it, and actcd's own imports most of the rest.",
     ),
     Topic(
         "^CPU time of /health",
@@ -95,7 +94,7 @@ TOPICS: Final = (
         "the latency or processor time of sequential puts of a single client",
         "actcd gains by handling requests in batches. A request that arrives alone bears the fixed costs of a batch.",
     ),
-    Topic("^memory, empty", "the memory of an empty member", "Python and its libraries alone take 27 MiB."),
+    Topic("^memory, empty", "the memory of an empty member", "Python and its libraries take much of it."),
     Topic(
         "engine: grpcio",
         "some loads with `engine: grpcio`",
