@@ -8,6 +8,8 @@ Each peer is asked for its list of members (see core/membership/lost_data.py):
     has published itself         shows it as never started   the peer lags, or is younger; its majority decides
 
 A new member accepts no peer without an answer. An established one does, because waiting could cost a majority.
+A restarted etcd 3.5 answers while it is still replaying its log, so its first lists may lack a publication. A founder
+therefore votes for a peer with later entries only after an election timeout of answers, at one per tick.
 The check runs from the start until there is a leader, and again after a long time without one.
 
 The sole founder of a cluster that has grown since has no peer to ask. It stops when a leader that it has never added
@@ -16,7 +18,7 @@ contacts it.
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
@@ -53,6 +55,7 @@ LEADERLESS_TIMEOUTS: Final = 3
 """After this many election timeouts without a leader, the peers may have been replaced."""
 
 _FROM_LEADERS: Final = frozenset({MessageType.APPEND, MessageType.HEARTBEAT, MessageType.SNAPSHOT})
+_FROM_CANDIDATES: Final = frozenset({MessageType.PRE_VOTE, MessageType.VOTE})
 
 
 def expect_no_other_leader(node: RaftNode, messages: Sequence[Message]) -> None:
@@ -96,6 +99,8 @@ class HistoryCheck:
         self._logger = logger
         self._accepted: set[MemberId] = set()
         self._asked: set[MemberId] = set()
+        self._answer_counts: Counter[MemberId] = Counter()
+        """How often each peer has shown this member as never started."""
         self._warned: set[MemberId] = set()
         self._held: dict[MemberId, deque[Message]] = {}
         self._leaderless_ticks = 0
@@ -105,7 +110,7 @@ class HistoryCheck:
         for message in messages:
             sender = message.sender
             if sender in self._accepted or sender == self._node.id:
-                self._node.step(message)
+                self._pass_on(message)
                 continue
             if message.type is not MessageType.SNAPSHOT:  # its file is deleted if raft does not take it at once
                 self._held.setdefault(sender, deque(maxlen=HELD_MAX)).append(message)
@@ -150,6 +155,7 @@ class HistoryCheck:
         elif published.get(self._node.id):
             raise emptied(self._node.id, peer)
         else:
+            self._answer_counts[peer] += 1
             self._accept(peer)
 
     def _ask_as_established(self, peer: MemberId, cluster: Cluster) -> None:
@@ -184,6 +190,13 @@ class HistoryCheck:
         self._asked.discard(peer)
         self._accepted.add(peer)
         for message in self._held.pop(peer, ()):
+            self._pass_on(message)
+
+    def _pass_on(self, message: Message) -> None:
+        """Give *message* to raft, unless it asks for a vote too early. Its sender then campaigns again."""
+        has_later_entries = message.type in _FROM_CANDIDATES and message.log_term > BOOTSTRAP_TERM
+        is_early = self._answer_counts[message.sender] < self._node.config.election_ticks
+        if not (has_later_entries and is_early and self._has_founding_log()):
             self._node.step(message)
 
     def _get(self, peer: MemberId, path: str, then: Callable[[MemberId, dict[MemberId, bool] | None], None]) -> None:

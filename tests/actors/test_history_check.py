@@ -32,7 +32,7 @@ from tests.actors.raft_rig import Raft
 from tests.support.fakes import FakeMailbox
 from tests.unit.core.raft.nodes import make_leader, make_node
 
-PRE_VOTE = Message(MessageType.PRE_VOTE, 1, 2, term=9, log_term=8, index=50)
+PRE_VOTE = Message(MessageType.PRE_VOTE, 1, 2, term=9, log_term=1, index=50)
 HEARTBEAT = Message(MessageType.HEARTBEAT, 1, 2, term=9)
 SNAPSHOT = Message(MessageType.SNAPSHOT, 1, 2, term=9, snapshot=Snapshot(SnapshotMetadata(ConfState((1, 2, 3)), 50, 8)))
 
@@ -110,10 +110,11 @@ def test_a_peer_that_does_not_list_this_member_is_accepted(is_new, body):
 
 def test_each_peer_is_asked_once_and_its_latest_messages_are_held_in_order():
     raft = Checked(is_new=False)
+    current = PRE_VOTE._replace(log_term=8)
     terms = range(3, HELD_MAX + 4)
-    raft.receive(*(PRE_VOTE._replace(term=term) for term in terms), PRE_VOTE._replace(sender=3))
+    raft.receive(*(current._replace(term=term) for term in terms), current._replace(sender=3))
     raft.answer(page(1))
-    raft.receive(PRE_VOTE._replace(term=98), PRE_VOTE._replace(sender=3), PRE_VOTE._replace(term=99))
+    raft.receive(current._replace(term=98), current._replace(sender=3), current._replace(term=99))
     sent = [(message.to, message.term) for each in raft.carrier.of(Send) for message in each.messages]
     assert sent == [(2, term) for term in (*terms[1:], 98, 99)]
     raft.answer(page(1), peer=3)
@@ -335,3 +336,18 @@ def test_an_established_member_accepts_a_restored_peer():
     raft.receive(PRE_VOTE)
     raft.answer(page(1)._replace(is_restored=True))
     assert raft.sent() == [MessageType.PRE_VOTE_RESPONSE]
+
+
+@pytest.mark.parametrize("kind", [MessageType.PRE_VOTE, MessageType.VOTE])
+@pytest.mark.parametrize(("is_new", "answers_count"), [(True, 10), (False, 1)])
+def test_a_founder_votes_for_later_entries_only_after_an_election_timeout_of_answers(kind, is_new, answers_count):
+    """An etcd 3.5 that is replaying its log shows no publications yet."""
+    raft = Checked(is_new=is_new)
+    request = PRE_VOTE._replace(type=kind, log_term=2)
+    raft.receive(request)
+    for _ in range(answers_count):
+        assert (raft.node.term, MessageType.PRE_VOTE_RESPONSE in raft.sent()) == (2, False)
+        raft.tell(Tick(1.0))
+        raft.answer(page() if is_new else page(1))
+        raft.receive(request)
+    assert raft.node.term == 9 or MessageType.PRE_VOTE_RESPONSE in raft.sent()
