@@ -116,18 +116,19 @@ def as_log(record: bytes) -> bytes:
     return b"".join(blocks)
 
 
-def live_files(manifest: Path) -> tuple[LiveFiles, LiveFiles]:
-    """Return the states before and after the last complete record. Raises OSError, or LookupError for an unknown field.
+def live_files(manifest: Path) -> tuple[LiveFiles, LiveFiles, int]:
+    """Return the states before and after the last complete record, and the offset of that record's end.
 
-    The memory needed depends on the number of live tables, not on the length of the file.
+    Raises OSError, or LookupError for an unknown field. The memory needed depends on the number of live tables, not on
+    the length of the file.
     """
-    before, after, last = LiveFiles(), LiveFiles(), b""
+    before, after, last, intact_bytes = LiveFiles(), LiveFiles(), b"", 0
     with open_file(manifest) as file:
-        for record, _ in _read_records(file):
+        for record, end in _read_records(file):
             before.apply(last)
-            last = record
+            last, intact_bytes = record, end
     after.apply(before.record() + last)
-    return before, after
+    return before, after, intact_bytes
 
 
 def named_tables(manifest: Path) -> set[int]:

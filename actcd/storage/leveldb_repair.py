@@ -8,6 +8,9 @@ rest.
 LevelDB writes a change to its MANIFEST before it syncs the names of the new tables. If one of these is lost, the change
 is cut off, too. The files that it has replaced still exist then.
 
+If a full disk cuts a change short, a running merge may append further ones, and LevelDB then refuses the MANIFEST.
+These are cut off, too: after the error, LevelDB has accepted no write and deleted no file.
+
 At each start, LevelDB writes a new MANIFEST, names it in CURRENT, and deletes the replaced files before that is synced.
 So a complete later MANIFEST counts, whatever CURRENT says. The first MANIFEST of a database is not synced at all. It
 names no data, so the database is created again.
@@ -48,7 +51,7 @@ class Cut(NamedTuple):
 
 
 def repair(directory: Path) -> None:
-    """Undo what a power loss has torn. Raises StorageError if a file is missing or short for another reason.
+    """Undo what a power loss or a full disk has torn. Raises StorageError if a file is otherwise missing or short.
 
     LevelDB would create a new database without CURRENT, and delete the tables that a short MANIFEST does not name.
     """
@@ -93,10 +96,10 @@ def _successor(manifest: Path) -> Path | None:
 
 
 def _checked_files(manifest: Path) -> tuple[LiveFiles, bool]:
-    """Return the files of *manifest*, and whether its last change is torn, and so left out. Raises StorageError."""
+    """Return the files of *manifest*, and whether its end is torn, and so left out. Raises StorageError."""
     directory = manifest.parent
     try:
-        earlier, files = live_files(manifest)
+        earlier, files, intact_bytes = live_files(manifest)
     except FileNotFoundError:
         raise damaged(manifest, "is missing") from None
     except LookupError:
@@ -109,7 +112,7 @@ def _checked_files(manifest: Path) -> tuple[LiveFiles, bool]:
             raise fault
     if files.log_number not in logs and files.log_number < max(logs, default=0) and _has_data(directory):
         raise damaged(manifest, "has lost its end, or the log that it names is missing")
-    return files, fault is not None
+    return files, fault is not None or intact_bytes < manifest.stat().st_size
 
 
 def cut_torn_logs(directory: Path, first_number: int = 0) -> list[Cut]:

@@ -17,7 +17,7 @@ from actcd.files.filesystem import DISK
 from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_errors import store_errors
-from actcd.storage.leveldb_files import as_log
+from actcd.storage.leveldb_files import as_log, intact_records
 from actcd.storage.schema import DamagedRecord, DamagedStore, StorageError
 from tests.support.linux import needs_linux
 
@@ -185,6 +185,28 @@ def test_a_manifest_of_another_program_is_named_and_kept(filled):
     with pytest.raises(DamagedStore, match=f"{manifest.name} was not written by LevelDB"):
         open_leveldb(filled)
     assert manifest.read_bytes() == foreign
+
+
+@pytest.mark.parametrize("written_bytes", [1, 7, 20])
+def test_a_store_opens_whole_if_leveldb_has_continued_its_manifest_after_a_partial_write(filled, written_bytes):
+    with closing(open_leveldb(filled)) as backend:
+        backend.write([(b"c1", b"1")], sync=True)
+        killed = shutil.copytree(filled, filled.with_name("killed"))
+    [manifest] = killed.glob("MANIFEST-*")
+    change = as_log(b"\x04\x01" * 20)
+    manifest.write_bytes(manifest.read_bytes() + change[:written_bytes] + 2000 * change)
+    with closing(open_leveldb(killed)) as backend:
+        assert (backend.get(b"c1"), READS["a count"](Store.open(backend).view())) == (b"1", KEYS_COUNT)
+
+
+def test_a_manifest_with_a_flipped_bit_is_refused_and_kept_if_later_changes_have_deleted_files(filled):
+    [manifest] = filled.glob("MANIFEST-*")
+    intact, names = manifest.read_bytes(), sorted(filled.glob("*.ldb"))
+    for _, end in intact_records(intact):
+        manifest.write_bytes(flipped := intact[: end - 1] + bytes([intact[end - 1] ^ 1]) + intact[end:])
+        with pytest.raises(DamagedStore):
+            open_leveldb(filled)
+        assert (manifest.read_bytes(), sorted(filled.glob("*.ldb"))) == (flipped, names)
 
 
 def test_a_store_opens_after_an_opening_whose_sync_has_failed(filled, monkeypatch):
