@@ -190,9 +190,9 @@ def test_the_fixtures_hide_the_variables_of_commands(monkeypatch, request):
 @pytest.mark.extended
 def test_invalid_arguments_are_rejected(tmp_path: Path) -> None:
     """Invalid arguments are rejected with an error of one sentence."""
-    numbers = tmp_path / "numbers.yaml"
-    numbers.write_text("a: 1")
-    for arguments, told in (("--members=0", "a cluster has at least one member"), (f"--data={numbers}", "in quotes")):
+    nested = tmp_path / "nested.yaml"
+    nested.write_text("a: [1]")
+    for arguments, told in (("--members=0", "a cluster has at least one member"), (f"--data={nested}", "in quotes")):
         command = [*actcd().command, "dev", arguments, "--", "true"]
         ran = run(command, capture_output=True, text=True, timeout=60.0, check=False)
         assert ran.stderr.startswith("Error: ")
