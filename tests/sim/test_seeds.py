@@ -29,16 +29,17 @@ PLANTED_SEEDS_MAX = 50
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 8,
-    "checkpoint-before-commit": 4,
-    "entries-behind-snapshot": 7,
-    "hang-at-second-snapshot": 2,
+    "cache-is-durable": 3,
+    "checkpoint-before-commit": 10,
+    "entries-behind-snapshot": 4,
+    "hang-at-second-snapshot": 6,
     "header-of-the-newest": 5,
     "keep-received-snapshots": 6,
-    "live-keys-last": 22,
+    "leave-members-unsynced": 6,
+    "live-keys-last": 29,
     "overtake-checkpoints": 2,
-    "read-without-quorum": 3,
-    "renew-revoked-leases": 1,
+    "read-without-quorum": 1,
+    "renew-revoked-leases": 4,
     "revive-deleted-keys": 5,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
