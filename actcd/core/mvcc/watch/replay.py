@@ -28,7 +28,7 @@ _EVENT_OVERHEAD_BYTES: Final = 20
 """Size of an encoded event without its KeyValues: tags, lengths, type."""
 
 
-class _Change:
+class Change:
     """An event, its revision, and its encodings once they are needed."""
 
     __slots__ = ("_plain", "_with_prev", "event", "revision")
@@ -46,6 +46,18 @@ class _Change:
         return self._plain
 
 
+def changes_by_range(ranges: WatcherGroup, revisions: Sequence[RevisionEvents]) -> dict[RangeWatchers, list[Change]]:
+    matched: dict[RangeWatchers, list[Change]] = {}
+    for revised in revisions:
+        for event in revised.events:
+            groups = ranges.match(event.key)
+            if groups:
+                change = Change(revised.revision, event)
+                for group in groups:
+                    matched.setdefault(group, []).append(change)
+    return matched
+
+
 def watcher_batches(
     ranges: WatcherGroup, revisions: Sequence[RevisionEvents], among: set[Watcher] | None = None
 ) -> list[tuple[list[Watcher], Body]]:
@@ -53,16 +65,8 @@ def watcher_batches(
 
     A watcher receives the revisions from its position on. With *among*, all others are left out.
     """
-    matched: dict[RangeWatchers, list[_Change]] = {}
-    for revised in revisions:
-        for event in revised.events:
-            groups = ranges.match(event.key)
-            if groups:
-                change = _Change(revised.revision, event)
-                for group in groups:
-                    matched.setdefault(group, []).append(change)
     batches: list[tuple[list[Watcher], Body]] = []
-    for group, changes in matched.items():
+    for group, changes in changes_by_range(ranges, revisions).items():
         for variant, members in group.variants.items():
             watchers = list(members) if among is None else [watcher for watcher in members if watcher in among]
             wanted = [change for change in changes if wants_event(variant, change.event)]
@@ -93,7 +97,7 @@ def split_into_messages(revisions: Sequence[RevisionEvents]) -> Iterator[Sequenc
     yield revisions[begin:]
 
 
-def _by_position(watchers: list[Watcher], changes: list[_Change]) -> dict[int, list[Watcher]]:
+def _by_position(watchers: list[Watcher], changes: list[Change]) -> dict[int, list[Watcher]]:
     """Group *watchers* by the index of the first of the *changes* that they receive."""
     first = changes[0].revision
     if not [watcher for watcher in watchers if watcher.next_revision > first]:

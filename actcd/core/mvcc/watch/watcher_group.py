@@ -38,14 +38,14 @@ class WatcherGroup:
 
     def add(self, watcher: Watcher) -> None:
         """Add a watcher to the group of its range."""
-        group = self._find(watcher.key, watcher.range_end)
+        group = self.find(watcher.key, watcher.range_end)
         if group is None:
             group = self._make(watcher.key, watcher.range_end)
         group.variants.setdefault(watcher.variant, {})[watcher] = None
 
     def remove(self, watcher: Watcher) -> None:
         """Remove a watcher that was added."""
-        group = self._find(watcher.key, watcher.range_end)
+        group = self.find(watcher.key, watcher.range_end)
         assert group is not None, watcher.key
         watchers = group.variants[watcher.variant]
         del watchers[watcher]
@@ -66,7 +66,16 @@ class WatcherGroup:
             groups.append(self._from_key[start])
         return groups
 
-    def _find(self, key: bytes, range_end: bytes) -> RangeWatchers | None:
+    @property
+    def ranges_count(self) -> int:
+        return len(self._single) + len(self._from_key) + len(self._interval)
+
+    def ranges(self) -> list[tuple[bytes, bytes]]:
+        """Return the key and range end of each group."""
+        return [(key, b"") for key in self._single] + [(key, FROM_KEY) for key in self._starts] + list(self._interval)
+
+    def find(self, key: bytes, range_end: bytes) -> RangeWatchers | None:
+        """Return the group of exactly this range."""
         if not range_end:
             return self._single.get(key)
         if range_end == FROM_KEY:
