@@ -13,7 +13,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule, run_state_machine_as_test
 
-from actcd.core.mvcc.watch import budget
+from actcd.core.mvcc.watch import budget, unsynced
 from actcd.core.mvcc.watch.event import Event, EventType, RevisionEvents
 from actcd.core.mvcc.watch.hub import Frame, WatchHub
 from actcd.core.mvcc.watch.streams import StreamId, WatchCreate
@@ -277,3 +277,35 @@ class CrowdedMachine(WatchMachine):
 def test_watchers_with_more_messages_than_are_held(monkeypatch, limit, value):
     monkeypatch.setattr(budget, limit, value)
     run_state_machine_as_test(CrowdedMachine, settings=settings(TestWatchHub.settings, max_examples=75))
+
+
+class SteppingMachine(CrowdedMachine):
+    """Streams are closed in steps, so their ids are free only later."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.closed_count = 0
+
+    @rule(stream=STREAMS)
+    def reconnect(self, stream: StreamId) -> None:
+        for watch_id in [*self.models[stream], *self.compacted[stream]]:
+            self.cancel(stream, watch_id)
+
+    @rule(back=st.integers(0, 3), rounds=st.integers(0, 3))
+    def open_and_close(self, back: int, rounds: int) -> None:
+        stream = StreamId(3 + self.closed_count)
+        self.closed_count += 1
+        self.open(stream)
+        for _ in range(3):
+            self.create(stream, back, not back, key=b"a", range_end=b"d")
+        self.catch_up(1, rounds)
+        self.hub.close_stream(stream)
+        del self.models[stream]
+
+
+@pytest.mark.parametrize("held_max", [1, budget.HELD_PER_WATCHER_MAX])
+def test_one_watcher_in_each_step(monkeypatch, held_max):
+    monkeypatch.setattr(budget, "HELD_PER_WATCHER_MAX", held_max)
+    monkeypatch.setattr(budget, "WATCHERS_PER_STEP", 1)
+    monkeypatch.setattr(unsynced, "CANDIDATES_MAX", 2)
+    run_state_machine_as_test(SteppingMachine, settings=settings(TestWatchHub.settings, max_examples=75))

@@ -21,6 +21,9 @@ HELD_PER_STREAM_BYTES_MAX = 8 << 20
 HELD_BYTES_MAX: Final = 32 << 20
 """Size of these messages for one stream, and for the whole member."""
 
+WATCHERS_PER_STEP = 512
+"""Number of watchers that receive a large revision or their held messages in one step, or are removed in it."""
+
 
 def budget_bytes(read_bytes: int) -> int:
     """Return the budget of a stream whose client has read so much. It depends on no other stream."""

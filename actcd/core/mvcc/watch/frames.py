@@ -28,7 +28,7 @@ class Frame(NamedTuple):
 class Body:
     """The encoded events of one message, for all watchers with the same range, variant and position."""
 
-    __slots__ = ("events_count", "first_revision", "is_complete", "pieces", "size_bytes")
+    __slots__ = ("events_count", "first_revision", "pieces", "size_bytes")
 
     def __init__(self, first_revision: int, fields: list[bytes]) -> None:
         self.first_revision = first_revision
@@ -36,8 +36,6 @@ class Body:
         """Each has one or more whole events."""
         self.events_count = len(fields)
         self.size_bytes = size_of(fields)
-        self.is_complete = True
-        """False while a large revision is being encoded."""
 
 
 def fragments(frame: Frame, size_bytes_max: int) -> Iterator[Frame]:

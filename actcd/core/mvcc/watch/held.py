@@ -5,6 +5,7 @@ Such a watcher needs no history, so a compaction does not cancel it. The limits 
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.mvcc.watch import budget
@@ -20,13 +21,12 @@ _OVERHEAD_BYTES: Final = 400
 class HeldMessage:
     """A message that *is_owed* is outside the budget. Otherwise a slow stream might never get a large revision."""
 
-    __slots__ = ("body", "charged_bytes", "header", "is_owed")
+    __slots__ = ("body", "header", "is_owed")
 
     def __init__(self, header: bytes, body: Body, is_owed: bool) -> None:
         self.header = header
         self.body = body
         self.is_owed = is_owed
-        self.charged_bytes = 0
 
 
 class HeldMessages:
@@ -39,15 +39,18 @@ class HeldMessages:
 
     def add(self, watcher: Watcher, message: HeldMessage) -> None:
         self.of.setdefault(watcher, []).append(message)
-        self._charge(watcher, message, message.body.size_bytes + _OVERHEAD_BYTES)
+        self._charge(watcher, message, 1)
 
-    def recount(self, watcher: Watcher) -> None:
-        """Charge the bodies that have grown since they were added."""
-        for message in self.of.get(watcher, []):
-            self._charge(watcher, message, message.body.size_bytes + _OVERHEAD_BYTES)
+    def insert(self, watcher: Watcher, message: HeldMessage) -> None:
+        """Add the message of a large revision before those of later ones. Only a watcher's first one can be owed."""
+        messages = self.of.setdefault(watcher, [])
+        at = bisect_left([each.body.first_revision for each in messages], message.body.first_revision)
+        message.is_owed = message.is_owed and at == 0
+        messages.insert(at, message)
+        self._charge(watcher, message, 1)
 
     def trim(self, watcher: Watcher) -> int:
-        """Above a limit, drop the messages after the last owed one. Return the first revision dropped, or 0."""
+        """Above a limit, drop all messages but an owed one. Return the first revision dropped, or 0."""
         messages = self.of.get(watcher)
         if messages is None or (
             len(messages) <= budget.HELD_PER_WATCHER_MAX
@@ -57,21 +60,21 @@ class HeldMessages:
             return 0
         revision = 0
         while messages and not messages[-1].is_owed:
-            body = self._pop(watcher, -1).body
-            if body.events_count or not body.is_complete:
-                revision = body.first_revision
+            revision = self._pop(watcher, -1).body.first_revision
         return revision
 
-    def take(self, watcher: Watcher) -> list[HeldMessage]:
-        """Remove and return the messages before the first incomplete one."""
+    def take(self, watcher: Watcher, revision: int) -> list[HeldMessage]:
+        """Remove and return the messages before *revision*, or all if that is 0."""
         messages = self.of.get(watcher)
         taken: list[HeldMessage] = []
-        while messages and messages[0].body.is_complete:
+        while messages and (not revision or messages[0].body.first_revision < revision):
             taken.append(self._pop(watcher, 0))
         return taken
 
-    def drop(self, watcher: Watcher) -> None:
-        while watcher in self.of:
+    def drop(self, watcher: Watcher, revision: int = 0) -> None:
+        """Drop the messages from *revision* on."""
+        messages = self.of.get(watcher)
+        while messages and messages[-1].body.first_revision >= revision:
             self._pop(watcher, -1)
 
     def _pop(self, watcher: Watcher, at: int) -> HeldMessage:
@@ -79,12 +82,12 @@ class HeldMessages:
         message = messages.pop(at)
         if not messages:
             del self.of[watcher]
-        self._charge(watcher, message, 0)
+        self._charge(watcher, message, -1)
         return message
 
-    def _charge(self, watcher: Watcher, message: HeldMessage, size_bytes: int) -> None:
+    def _charge(self, watcher: Watcher, message: HeldMessage, sign: int) -> None:
         if not message.is_owed:
-            change_bytes, message.charged_bytes = size_bytes - message.charged_bytes, size_bytes
+            change_bytes = sign * (message.body.size_bytes + _OVERHEAD_BYTES)
             self._size_bytes += change_bytes
             stream_bytes = self._stream_bytes.pop(watcher.stream, 0) + change_bytes
             if stream_bytes:

@@ -5,6 +5,9 @@ immediately. All others are *unsynced*, and read the history in rounds until the
 blocked, or a large revision is encoded, the messages of synced watchers are *held*. A watcher with too many of them
 becomes unsynced, and only its position is stored, so a stalled client needs little memory and delays no other.
 
+A large revision is matched in steps, and no watcher is visited when it arrives. A synced watcher *awaits* it as long as
+the revision's keys may concern it, and its position is not past that revision.
+
 The hub does not depend on the transport or the store: it returns the bytes to send, and reads through a `EventHistory`.
 Behaviour: section Watch of the etcd v3 API. The guarantees (ordered, unique, complete, atomic, resumable) are also
 etcd's.
@@ -13,11 +16,13 @@ etcd's.
 from __future__ import annotations
 
 from collections import deque
+from itertools import islice
 from math import inf
 from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import Compacted
 from actcd.core.mvcc.key_encoding import FROM_KEY
+from actcd.core.mvcc.watch import budget
 from actcd.core.mvcc.watch import messages as watch_messages
 from actcd.core.mvcc.watch.budget import STREAM_BYTES_MAX, budget_bytes
 from actcd.core.mvcc.watch.event import ManyEvents
@@ -31,7 +36,7 @@ from actcd.core.mvcc.watch.watcher_group import WatcherGroup
 from actcd.core.tuples import make_tuple
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from actcd.core.mvcc.watch.event import RevisionEvents
     from actcd.core.mvcc.watch.streams import EventHistory, WatchCreate
@@ -74,6 +79,10 @@ class WatchHub:
         self._blocked: set[StreamId] = set()
         self._held = HeldMessages()
         self._deliveries: deque[LargeDelivery] = deque()
+        self._delivery_steps: Iterator[Sequence[Watcher]] | None = None
+        """The steps of the first delivery, once it has begun."""
+        self._due: dict[Watcher, None] = {}
+        """The rest of a crowd that was too large for `_resume_all`. Each round resumes some."""
         self._progress_wanted: dict[StreamId, int] = {}
         self._progress_due_s = inf
         """No stream needs a progress notification before this time."""
@@ -107,7 +116,7 @@ class WatchHub:
     @property
     def unsynced_count(self) -> int:
         """The number of watchers and large revisions that `catch_up` has to process now."""
-        return len(self._unsynced.watchers) + len(self._deliveries)
+        return len(self._unsynced.watchers) + len(self._deliveries) + len(self._due)
 
     def backlogs(self) -> tuple[StreamBacklog, ...]:
         """Return the backlog of each stream that has watchers."""
@@ -120,7 +129,7 @@ class WatchHub:
                     behind = max(self._revision + 1 - self._held.of[watcher][0].body.first_revision, 0)
                 if behind > most:
                     last, most = watcher, behind
-            if last is not None:
+            if last is not None and not watching.is_closed:
                 found.append(StreamBacklog(stream, len(watching.watchers), last.user or "", last.key, most))
         return tuple(found)
 
@@ -134,13 +143,14 @@ class WatchHub:
         self._progress_due_s = min(self._progress_due_s, now_s + progress_interval_s)
 
     def close_stream(self, stream: StreamId) -> None:
-        """Remove a stream and its watchers. An unknown stream has no effect."""
-        if stream in self._streams:
-            for watcher in self._streams[stream].watchers.values():
-                self._end(watcher)
-            del self._streams[stream]
-            self._blocked.discard(stream)
+        """Remove a stream and its watchers; `catch_up` continues if they are many. An unknown stream has no effect."""
+        watching = self._streams.get(stream)
+        if watching is not None:
+            watching.is_closed = True
+            self._blocked.add(stream)
             self._progress_wanted.pop(stream, None)
+            self._resume_all(watching.watchers.values(), [])
+            self._forget_if_empty(stream, watching)
 
     def create(self, stream: StreamId, request: WatchCreate, history: EventHistory) -> list[Frame]:
         """Create a watcher, and return the response, which may be a rejection."""
@@ -183,6 +193,8 @@ class WatchHub:
         """Cancel each watcher of *users* (None: all) for which *reason_for* returns a reason, and notify its client."""
         frames: list[Frame] = []
         for stream, watching in self._streams.items():
+            if watching.is_closed:
+                continue
             for watcher in [each for each in watching.watchers.values() if users is None or each.user in users]:
                 reason = reason_for(watcher)
                 if reason:
@@ -202,9 +214,9 @@ class WatchHub:
             revisions = [revised for revised in revisions if revised.revision > self._revision]
         if revisions:
             assert revisions[0].revision == self._revision + 1, (revisions[0].revision, self._revision)
+            self._revision = revisions[-1].revision
             if self._synced_count:
                 self._tell_synced(revisions, frames)
-            self._revision = revisions[-1].revision
         self._current = max(self._current, self._revision)
         if self._progress_wanted:
             self._answer_progress(frames)
@@ -216,7 +228,7 @@ class WatchHub:
         The changes in between are only in its history.
         """
         assert revision >= self._revision, (revision, self._revision)
-        synced = self._synced_watchers()
+        synced = [each for watching in self._streams.values() for each in watching.watchers.values() if each.synced]
         for watcher in synced:
             self._leave(watcher)
         self._revision = revision
@@ -230,16 +242,15 @@ class WatchHub:
             self._blocked.add(stream)
 
     def drained(self, stream: StreamId) -> list[Frame]:
-        """Resume a blocked stream, from the position of each of its watchers."""
+        """Resume a blocked stream, from the position of each of its watchers; `catch_up` continues if they are many."""
         frames: list[Frame] = []
-        if stream in self._blocked:
+        if stream in self._blocked and not self._streams[stream].is_closed:
             self._blocked.remove(stream)
-            for watcher in list(self._streams[stream].waiting):
-                self._release(watcher, frames)
+            self._resume_all(self._streams[stream].waiting, frames)
         return frames
 
     def catch_up(self, history: EventHistory, *, watchers_max: int, served: list[Watcher] | None = None) -> list[Frame]:
-        """Run one round: a step of the oldest large revision, and one read of the history for all watchers there.
+        """Run one round: a step of the oldest large revision and of any crowd, and one read of the history.
 
         About *watchers_max* watchers at most become synced or end. Call it again while `unsynced_count` is not 0.
         The watchers of the round are appended to *served*.
@@ -247,19 +258,25 @@ class WatchHub:
         self._update_current(history)
         frames: list[Frame] = []
         served = [] if served is None else served
+        for watcher in list(islice(self._due, budget.WATCHERS_PER_STEP)):
+            del self._due[watcher]
+            self._resume(watcher, frames)
         if self._deliveries:
-            served += self._deliveries[0].watchers
+            served += (self._deliveries[0].readers or self._deliveries[0].payers)[:watchers_max]
             self._continue_delivery(frames)
         if not self._unsynced.watchers:
             return frames
         readers: list[Watcher] = []
+        removed_count = 0
         for watcher in self._unsynced.next_round(REVISIONS_PER_MESSAGE_MAX):
-            if watcher.stream in self._blocked:
-                self._move(watcher, watcher.next_revision)
-            elif watcher.next_revision >= history.compact_revision:
+            if watcher.stream not in self._blocked and watcher.next_revision >= history.compact_revision:
                 readers.append(watcher)
-            elif len(frames) < watchers_max:
-                frames.append(self._compacted(watcher, history.compact_revision))
+            elif removed_count < watchers_max:
+                removed_count += 1
+                if watcher.stream in self._blocked:
+                    self._move(watcher, watcher.next_revision)
+                else:
+                    frames.append(self._compacted(watcher, history.compact_revision))
         if readers:
             served += readers
             self._replay(readers, history, watchers_max, frames)
@@ -298,8 +315,20 @@ class WatchHub:
     def _update_current(self, history: EventHistory) -> None:
         self._current = max(self._current, history.revision)
 
+    def _awaited(self, watcher: Watcher) -> int:
+        """Return the first large revision that a synced watcher awaits, or 0."""
+        if watcher.synced and self._deliveries:
+            for each in self._deliveries:
+                is_new = not each.readers and each.revision >= watcher.next_revision
+                if is_new and each.events.may_concern(watcher.key, watcher.range_end):
+                    return each.revision
+        return 0
+
+    def _is_delayed(self, watcher: Watcher) -> bool:
+        return watcher in self._held.of or self._awaited(watcher) > 0
+
     def _must_wait(self, watcher: Watcher) -> bool:
-        return watcher.stream in self._blocked or watcher in self._held.of
+        return watcher.stream in self._blocked or self._is_delayed(watcher)
 
     def _enter(self, watcher: Watcher) -> None:
         """Add a watcher to the synced, waiting or unsynced ones."""
@@ -310,13 +339,18 @@ class WatchHub:
         elif self._must_wait(watcher):
             self._streams[watcher.stream].waiting[watcher] = None
         else:
+            self._streams[watcher.stream].waiting.pop(watcher, None)
             self._unsynced.add(watcher)
 
     def _leave(self, watcher: Watcher) -> None:
-        """Remove a watcher from the synced or unsynced ones, but keep its position."""
+        """Remove a watcher from the synced or unsynced ones, but keep its position.
+
+        It will read an awaited revision from the history, because the matching no longer finds its range.
+        """
         if watcher.synced:
+            watcher.next_revision = self._awaited(watcher) or max(watcher.next_revision, self._revision + 1)
             watcher.synced = False
-            watcher.next_revision = max(watcher.next_revision, self._revision + 1)
+            self._held.drop(watcher, watcher.next_revision)
             self._synced.remove(watcher)
             self._synced_count -= 1
         else:
@@ -342,17 +376,36 @@ class WatchHub:
         revision = self._held.trim(watcher)
         if revision:
             self._leave(watcher)
-            watcher.next_revision = revision
+            self._move(watcher, min(revision, watcher.next_revision))
 
-    def _release(self, watcher: Watcher, frames: list[Frame]) -> None:
-        """Send the complete messages of a waiting watcher, whose stream is not blocked."""
-        for message in self._held.take(watcher):
-            if message.body.events_count:
+    def _resume_all(self, watchers: Iterable[Watcher], frames: list[Frame]) -> None:
+        listed = list(watchers)
+        self._due.update(dict.fromkeys(listed[budget.WATCHERS_PER_STEP :]))
+        for watcher in listed[: budget.WATCHERS_PER_STEP]:
+            self._resume(watcher, frames)
+
+    def _resume(self, watcher: Watcher, frames: list[Frame]) -> None:
+        """Send the held messages that need not wait any longer, or remove the watcher if its stream is closed."""
+        watching = self._streams.get(watcher.stream)
+        if watching is None:
+            return
+        if watching.is_closed:
+            self._end(watcher)
+            if watching.watchers.get(watcher.watch_id) is watcher:
+                del watching.watchers[watcher.watch_id]
+            self._forget_if_empty(watcher.stream, watching)
+        elif watcher in watching.waiting and watcher.stream not in self._blocked:
+            for message in self._held.take(watcher, self._awaited(watcher)):
                 self._send(watcher, message.header, message.body, frames)
-        if watcher not in self._held.of:
-            del self._streams[watcher.stream].waiting[watcher]
-            if not watcher.synced:
-                self._enter(watcher)
+            if watcher not in self._held.of:
+                del watching.waiting[watcher]
+                if not watcher.synced:
+                    self._enter(watcher)
+
+    def _forget_if_empty(self, stream: StreamId, watching: WatchStream) -> None:
+        if not watching.watchers:
+            self._streams.pop(stream, None)
+            self._blocked.discard(stream)
 
     def _tell_synced(self, revisions: Sequence[RevisionEvents], frames: list[Frame]) -> None:
         begin = 0
@@ -361,37 +414,49 @@ class WatchHub:
             if isinstance(events, ManyEvents):
                 if begin < at:
                     self._tell(self._synced, revisions[begin:at], frames)
-                begin, revision = at + 1, revisions[at].revision
-                concerned = [
-                    watcher
-                    for watcher in self._synced_watchers()
-                    if watcher.next_revision <= revision and events.may_concern(watcher.key, watcher.range_end)
-                ]
-                if concerned:
-                    self._begin_delivery(revision, events, concerned)
+                begin = at + 1
+                delivery = LargeDelivery(revisions[at].revision, events, self._synced, self._fragment_size_bytes)
+                delivery.blocked = self._blocked.copy()
+                self._deliveries.append(delivery)
         if begin < len(revisions):
             self._tell(self._synced, revisions[begin:] if begin else revisions, frames)
 
-    def _synced_watchers(self) -> list[Watcher]:
-        return [each for watching in self._streams.values() for each in watching.watchers.values() if each.synced]
-
-    def _begin_delivery(self, revision: int, events: ManyEvents, watchers: list[Watcher]) -> None:
-        delivery, header = LargeDelivery(revision, events, watchers, self._fragment_size_bytes), self._header(revision)
+    def _park(self, readers: list[Watcher], revision: int, events: ManyEvents, has_prev: bool) -> None:
+        """Let *readers* wait for a large revision. They share a delivery with earlier ones, unless it has begun."""
+        for watcher in readers:
+            self._unsynced.park(watcher)
+        for each in islice(self._deliveries, 0 if self._delivery_steps is None else 1, None):
+            if each.readers and (each.revision, each.has_prev) == (revision, has_prev):
+                each.readers += readers
+                return
+        delivery = LargeDelivery(revision, events, self._unsynced.ranges, self._fragment_size_bytes)
+        delivery.readers, delivery.has_prev = readers, has_prev
         self._deliveries.append(delivery)
-        for watcher in watchers:
-            self._hold(watcher, HeldMessage(header, delivery.body_of(watcher), not self._must_wait(watcher)))
 
     def _continue_delivery(self, frames: list[Frame]) -> None:
         delivery = self._deliveries[0]
-        if any(watcher in self._held.of for watcher in delivery.watchers) and not delivery.step():
+        self._delivery_steps = self._delivery_steps or delivery.steps()
+        watchers = next(self._delivery_steps, None)
+        if watchers is None:
+            self._deliveries.popleft()
+            self._delivery_steps = None
+            self._resume_all(self._held.of, frames)  # watchers that awaited it without getting an event
             return
-        self._deliveries.popleft()
-        for watcher in delivery.watchers:
-            if watcher.stream in self._blocked:
-                self._held.recount(watcher)
-                self._trim(watcher)
-            elif watcher.stream in self._streams and watcher in self._streams[watcher.stream].waiting:
-                self._release(watcher, frames)
+        revision, header = delivery.revision, self._header(delivery.revision)
+        for watcher in watchers:  # some have ended, or have arrived after the revision
+            is_present = watcher in self._unsynced.parked if delivery.readers else watcher.synced
+            if not is_present or watcher.next_revision > revision:
+                continue
+            body = delivery.body_of(watcher)
+            if body is not None:
+                self._streams[watcher.stream].waiting[watcher] = None
+                self._held.insert(watcher, HeldMessage(header, body, watcher.stream not in delivery.blocked))
+            if delivery.readers:
+                self._move(watcher, revision + 1)
+            else:
+                watcher.next_revision = revision + 1
+            self._resume(watcher, frames)
+            self._trim(watcher)
 
     def _tell(
         self,
@@ -404,7 +469,7 @@ class WatchHub:
 
         The header contains the last revision that a watcher has received completely, so clients may resume after it.
         """
-        joined_bytes, may_wait = 0, bool(self._blocked or self._held.of)
+        joined_bytes, may_wait = 0, bool(self._blocked or self._held.of or self._deliveries)
         for together in split_into_messages(revisions):
             header = self._header(together[-1].revision)
             for watchers, body in watcher_batches(ranges, together, among):
@@ -452,19 +517,20 @@ class WatchHub:
         reached = revisions[-1].revision if revisions else history.revision
         readers = [watcher for watcher in readers if watcher.next_revision <= reached]
         if revisions and isinstance(events := revisions[0].events, ManyEvents):
-            self._begin_delivery(reached, events, readers)
-        elif revisions:
-            if reached >= self._revision:
-                readers = readers[:watchers_max]
+            self._park(readers, reached, events, want_prev)
+            return
+        if reached >= self._revision:
+            readers = readers[:watchers_max]
+        if revisions:
             self._tell(ranges, revisions, frames, set(readers))
         for watcher in readers:
-            if reached >= self._revision or watcher in self._held.of:
+            if reached >= self._revision:
                 self._move(watcher, reached + 1)
             else:
                 watcher.next_revision = reached + 1
 
     def _is_up_to_date(self, watcher: Watcher) -> bool:
-        return watcher.synced and watcher not in self._held.of
+        return watcher.synced and not self._is_delayed(watcher)
 
     def _is_at(self, watcher: Watcher, revision: int) -> bool:
         """Whether the watcher has received everything up to *revision*, and does not start at a later one."""

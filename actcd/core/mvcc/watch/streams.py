@@ -127,7 +127,7 @@ class Watcher:
 class WatchStream:
     """One stream and its watchers by id."""
 
-    __slots__ = ("compacted", "next_id", "progress_due_s", "progress_interval_s", "waiting", "watchers")
+    __slots__ = ("compacted", "is_closed", "next_id", "progress_due_s", "progress_interval_s", "waiting", "watchers")
 
     def __init__(self, progress_interval_s: float, progress_due_s: float) -> None:
         self.watchers: dict[int, Watcher] = {}
@@ -138,6 +138,8 @@ class WatchStream:
         """Watchers that have held messages, or that read the history when the stream has drained."""
         self.progress_interval_s = progress_interval_s
         self.progress_due_s = progress_due_s
+        self.is_closed = False
+        """A closed stream counts as blocked until its last watcher is removed."""
 
     def is_taken(self, watch_id: int) -> bool:
         """Return whether a new watcher cannot have this id."""
