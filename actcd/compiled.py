@@ -30,7 +30,7 @@ GROUP: Final = "actcd"
 INIT: Final = "init_"
 """Prefix of the functions that create modules: that of ``a.b`` is ``init_a___b``."""
 
-_RUNTIME_USERS: Final = ("actcd.core.mvcc.index.predecessors", "actcd.core.wire.varint")
+_RUNTIME_USERS: Final = ("actcd.core.mvcc.index.row_block", "actcd.core.wire.varint")
 """For each part of librt that the library uses, a module that imports it, and no other compiled module."""
 
 PLAIN_MARK: Final = "actcd/plain.txt"

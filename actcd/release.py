@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-VERSION: Final = "0.10.0"
+VERSION: Final = "0.11.0"
 STAMP: Final = "actcd/commit.txt"
 """The file in which wheels and source packages have their commit."""
 

@@ -100,18 +100,6 @@ def next_keys(keys: Iterable[bytes], count_max: int = 0) -> list[bytes]:
     return some
 
 
-def next_pairs(pairs: Iterable[tuple[bytes, bytes]], count_max: int = 0) -> list[tuple[bytes, bytes]]:
-    """Like next_keys(), for keys with their rows."""
-    some: list[tuple[bytes, bytes]] = []
-    left_bytes = BYTES_PER_STEP
-    for pair in islice(pairs, count_max or ROWS_PER_STEP):
-        some.append(pair)
-        left_bytes -= len(pair[0]) + len(pair[1])
-        if left_bytes <= 0:
-            break
-    return some
-
-
 def joined(pieces: list[bytes]) -> Steps[bytes]:
     """Return the concatenation of *pieces*. Large ones are freed one by one, because freeing a GiB takes 0.1 s."""
     if size_of(pieces) <= _JOINED_STEPS_MAX * BYTES_PER_STEP:

@@ -38,15 +38,3 @@ def keys_between(database: plyvel.DB, start: bytes, stop: bytes) -> Iterator[byt
 
 def _below(bound: Any, items: Iterator[Any]) -> Iterator[Any]:
     return takewhile(partial(gt, bound), chain(items, iter(ended_early, None)))
-
-
-def rows_backwards(database: plyvel.DB, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Like rows_between(), in reverse. A raw iterator is slower, but reports each error at once."""
-    rows = database.raw_iterator(verify_checksums=True)
-    rows.seek(min(stop, LAST_KEY))
-
-    def previous() -> Any:
-        rows.prev()
-        return rows.item() if rows.valid() and rows.key() >= start else None
-
-    return iter(previous, None)

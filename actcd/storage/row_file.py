@@ -58,16 +58,6 @@ class RowFile:
         self._position += 1
         return self._block[self._position - 1]
 
-    def prev(self) -> Row:
-        """Move before the previous row, and return it. Raises StopIteration if there is none."""
-        if not self._position:
-            if self._number <= 0:
-                raise StopIteration
-            self._load(self._number - 1)
-            self._position = len(self._block)
-        self._position -= 1
-        return self._block[self._position]
-
     def _load(self, number: int) -> None:
         """Read a block. The one after the last is empty."""
         if number == len(self._last_keys):

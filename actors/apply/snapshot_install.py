@@ -6,7 +6,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, final
 
 from actcd.actors.messages.raft import SnapshotInstalled
+from actcd.actors.snapshot_progress import SnapshotProgress
 from actcd.core.auth.tokens import TokensDropped
+from actcd.core.mvcc.store import Store
 from actcd.core.types import Index
 
 if TYPE_CHECKING:
@@ -20,6 +22,7 @@ if TYPE_CHECKING:
     from actcd.actors.messages.worker import Work
     from actcd.actors.runtime.address import Address
     from actcd.core.apply.applier import Applier
+    from actcd.core.clock import Clock
     from actcd.core.raft.messages import Snapshot
 
 RETRY_FACTOR: Final = 4
@@ -38,6 +41,7 @@ class SnapshotInstall:
         worker: Address[Work],
         replace_store: Callable[[Snapshot], None],
         installed: Callable[[Index], None],
+        clock: Clock,
         logger: structlog.stdlib.BoundLogger,
     ) -> None:
         """*worker* runs *replace_store*. *installed* is called with the snapshot's index at the end."""
@@ -50,6 +54,7 @@ class SnapshotInstall:
         self._worker = worker
         self._replace_store = replace_store
         self._installed = installed
+        self._clock = clock
         self._logger = logger
 
     def begin(self) -> None:
@@ -64,17 +69,22 @@ class SnapshotInstall:
         self._writer.sync(partial(self._replace, message))  # a batch that is being written has to finish first
 
     def _replace(self, message: InstallSnapshot) -> None:
-        replace = partial(self._replace_store, message.snapshot)
-        self._writer.persist(self._worker, replace, lambda _: self._end(message), RETRY_FACTOR)
+        backend, opened = self._applier.store.backend, list[Store]()
 
-    def _end(self, message: InstallSnapshot) -> None:
+        def replace() -> None:
+            self._replace_store(message.snapshot)
+            progress = SnapshotProgress(message.snapshot.metadata.index, self._clock.monotonic_s, self._logger)
+            opened.append(Store.open(backend, progress))  # here, because it reads all records
+
+        self._writer.persist(self._worker, replace, lambda _: self._end(message, opened.pop()), RETRY_FACTOR)
+
+    def _end(self, message: InstallSnapshot, store: Store) -> None:
         applier, subscribers, metadata = self._applier, self._subscribers, message.snapshot.metadata
         index = metadata.index
         leases_before = set(applier.leases.ids)
         applier.store.frozen = None
         applier.store.backend.is_being_replaced = False
-        applier.restart(message.snapshot.data)
-        store = applier.store
+        applier.restart(message.snapshot.data, store)
         assert store.applied_index >= index, (store.applied_index, index)
         self.is_running = False
         subscribers.term = max(subscribers.term, metadata.term)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from actcd.actors.messages.state_questions import ScannableView
+from actcd.actors.messages.state_questions import PinnedView
 from actcd.actors.runtime.scheduler import UPKEEP
 from actcd.core.alarms.corruption import Verdict
 from actcd.core.mvcc.upkeep.hashing import HashKv
@@ -63,12 +63,9 @@ class OwnStoreCheck:
         """Start the check if it is due."""
         if self._every_s and now_s >= self._due_s and not self._busy:
             self._busy = True
-            self._replies.query(ScannableView(), self._begin)
+            self._replies.query(PinnedView(), self._begin)
 
-    def _begin(self, view: View | None) -> None:
-        if view is None:  # the next tick asks again
-            self._busy = False
-            return
+    def _begin(self, view: View) -> None:
         at = HashKv(0, view.revision, view.compact_revision)
         self._scheduler.run(check_integrity_steps(view), partial(self._end, at), UPKEEP)
 

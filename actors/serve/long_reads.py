@@ -175,11 +175,8 @@ class _Read:
 
     def steps(self) -> Steps[bytes]:
         view = self._view = self._reads.newest().copy()
-        reader, steps = view.reader, self.read(view)
-        openings_count = reader.openings_count
+        steps = self.read(view)
         while not self.call.done:
-            if reader.openings_count != openings_count:  # reopening the store has ended the scans of unpinned views
-                openings_count, steps = reader.openings_count, self.read(view)
             try:
                 next(steps)
             except StopIteration as stop:

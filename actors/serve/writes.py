@@ -119,8 +119,7 @@ class ServerWrites:
 
     def check_deletions(self, call: Call, request: DeleteRangeRequest | TxnRequest) -> bool:
         space_bytes = self._disk.entries_bytes
-        keys = self._reads.view.reader.live_keys
-        if keys is None or deletion_cost(request, keys) <= max(space_bytes, ACCEPTED_DELETION_BYTES):
+        if deletion_cost(request, self._reads.view.reader.key_index) <= max(space_bytes, ACCEPTED_DELETION_BYTES):
             return True
         self._refuse_growth(call, raise_alarm=False)
         return False

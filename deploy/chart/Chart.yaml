@@ -2,7 +2,7 @@ apiVersion: v2
 name: actcd
 description: An etcd v3 cluster that bootstraps, resizes and repairs itself
 type: application
-version: 0.10.0
-appVersion: 0.10.0
+version: 0.11.0
+appVersion: 0.11.0
 kubeVersion: ">=1.27.0-0"
 keywords: [etcd, raft, key-value]

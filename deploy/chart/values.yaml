@@ -1,4 +1,4 @@
-# Required: an image built from actcd's Containerfile, such as registry.example.org/actcd:0.10.0.
+# Required: an image built from actcd's Containerfile, such as registry.example.org/actcd:0.11.0.
 image: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []

@@ -119,6 +119,7 @@ FAMILIES: dict[str, Family] = {
         ("type", "success"),
     ),
     "actcd_store_files_bytes": Family("gauge", "Size of the store's files, with indexes and space that is not freed."),
+    "actcd_store_memory_bytes": Family("gauge", "Approximate memory of the key index and of unwritten changes."),
     "actcd_store_oldest_view_age_seconds": Family(
         "gauge", "Time since the oldest view of the store that is still in use was replaced; 0 without one."
     ),

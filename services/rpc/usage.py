@@ -10,6 +10,7 @@ from google.protobuf.message import DecodeError
 
 from actcd.core.auth.permissions import READ
 from actcd.core.errors import EtcdError
+from actcd.core.mvcc.index.counting import count_live
 from actcd.core.mvcc.key_encoding import prefix_range
 from actcd.core.usage.disk_usage import LARGEST_MAX, SEPARATOR, UsageCounter
 from actcd.core.usage.load import DURATION_S_MAX, DURATION_S_MIN
@@ -120,8 +121,7 @@ class DiskUsageStream:
     def _count(self, request: DiskUsageRequest, view: View) -> Steps[bytes]:
         largest = min(request.prefixes_max, LARGEST_MAX), min(request.keys_max, LARGEST_MAX)
         counter = UsageCounter(request.prefix, request.depth, *largest, request.separator or SEPARATOR)
-        keys = view.reader.live_keys
-        expected_keys = 0 if keys is None else keys.count_range(*prefix_range(request.prefix))
+        expected_keys = count_live(view.reader.key_index, *prefix_range(request.prefix))
         for number, versions in enumerate(stored_versions(view, request.prefix), 1):
             counter.add(versions)
             if not number % STEPS_PER_PROGRESS and not self._stream.unsent_bytes:

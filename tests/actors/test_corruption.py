@@ -21,10 +21,11 @@ from actcd.core.alarms.alarm_store import Alarm
 from actcd.core.alarms.copy_mark import COPY_MARK
 from actcd.core.membership.cluster import Cluster
 from actcd.core.membership.member import Member
-from actcd.core.mvcc.key_encoding import CURRENT
+from actcd.core.mvcc.index.key_index import row_of
+from actcd.core.mvcc.index.row_block import VERSION
+from actcd.core.mvcc.index.saving import REBUILD_MARK
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_kv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK, needs_rebuild
 from actcd.core.types import Index, MemberId, Term
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
 from actcd.proto.rpc_pb2 import AlarmRequest, AlarmType
@@ -91,7 +92,6 @@ class Member1:
             self.dispatcher.run()
 
     def pass_time(self, by_s: float) -> None:
-        self.applier.store.build_key_index_step(1000)  # as ApplyActor does in the background
         self.dispatcher.clock.now_s += by_s
         self.tell(Tick(self.dispatcher.clock.now_s))
 
@@ -493,16 +493,20 @@ def test_a_different_compaction_raises_the_alarm_for_the_minority() -> None:
 # -- this member alone ------------------------------------------------------------------------------------------------
 
 
+def needs_rebuild(backend) -> bool:
+    return backend.get(REBUILD_MARK) is not None
+
+
 @pytest.mark.parametrize(
     ("checks", "after_s"),
     [({"initial": True}, 0.1), ({"periodic_s": 60.0}, 60.0), ({"compaction_s": 60.0}, OWN_S)],
 )
-def test_a_member_with_wrong_derived_data_raises_the_alarm(checks: dict[str, Any], after_s: float) -> None:
-    """Its hashes equal the others', so only the member itself can detect this. The next start rebuilds the keys."""
+def test_a_member_with_a_wrong_key_index_raises_the_alarm(checks: dict[str, Any], after_s: float) -> None:
+    """Its hashes equal the others', so only the member itself can detect this. The next start derives it again."""
     member = Member1(**checks)
     hashed = member.own
-    member.applier.store.backend.write([(CURRENT + b"k1", None)])
-    member.applier.restart()  # a store returns the same view until its next write
+    rows, row = row_of(member.applier.store.key_index.locate(b"k1"))
+    rows[row + VERSION] += 1
     assert member.own == hashed
     member.pass_time(after_s / 2)
     assert (member.alarms(), needs_rebuild(member.applier.store.backend)) == ([], False) or checks.get("initial")
@@ -510,7 +514,7 @@ def test_a_member_with_wrong_derived_data_raises_the_alarm(checks: dict[str, Any
     assert needs_rebuild(member.applier.store.backend)
     [told] = member.dispatcher.logged("corruption was found")
     assert (told["corrupt_id"], told["check"]) == ("1", "own")
-    assert "does not serve all" in told["reason"]
+    assert "does not serve the change" in told["reason"]
 
 
 def test_the_check_of_a_large_store_has_pauses(monkeypatch) -> None:

@@ -52,7 +52,6 @@ def keys_count(call):
 
 def test_a_crowd_of_lists_is_answered_with_few_views_and_delays_no_short_one(backend):
     reading = Reading(backend, 0.0)
-    reading.store.build_key_index_step(99)
     calls = [reading.list(str(number % 100)) for number in range(1500)]
     assert keys_count(reading.list("1", limit=2)) == 2
     for left in calls[:200]:
@@ -62,10 +61,9 @@ def test_a_crowd_of_lists_is_answered_with_few_views_and_delays_no_short_one(bac
     assert backend.open_snapshots.count == 0
 
 
-@pytest.mark.parametrize(("is_indexed", "revision"), [(True, 0), (False, 0), (False, 20)])
-def test_a_list_that_began_before_its_view_was_pinned_outlasts_a_reopening(backend, is_indexed, revision):
+@pytest.mark.parametrize("revision", [0, 20])
+def test_a_list_that_began_before_its_view_was_pinned_outlasts_a_reopening(backend, revision):
     reading = Reading(backend, 2.0)
-    reading.store.build_key_index_step(99 if is_indexed else 1)
     call = reading.list(revision=revision)
     backend.has_failed = True
     backend.prepare_reopen()

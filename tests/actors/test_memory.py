@@ -14,6 +14,7 @@ from tests.actors.dispatcher import Later, TestDispatcher
 class Process:
     def __init__(self):
         self.used_mib, self.garbage_mib, self.streams, self.collections = 50, 0, 0, 0
+        self.store_mib = 0
         self.dispatcher = dispatcher = TestDispatcher()
         self._later = Later(dispatcher.clock)
         self.actor = dispatcher.spawn(
@@ -26,7 +27,8 @@ class Process:
         )
 
     def _samples(self):
-        return [Sample("grpc_server_started_total", self.streams, ("Watch", "etcdserverpb.Watch", "bidi_stream"))]
+        streams = Sample("grpc_server_started_total", self.streams, ("Watch", "etcdserverpb.Watch", "bidi_stream"))
+        return [streams, Sample("actcd_store_memory_bytes", self.store_mib << 20)]
 
     def collect(self):
         self.garbage_mib, self.collections = 0, self.collections + 1
@@ -60,6 +62,17 @@ def test_streams_and_short_peaks_cause_no_collection(process):
     process.used_mib -= 2000
     process.run()
     assert process.collections == 0
+
+
+def test_the_memory_of_the_store_causes_no_collection_and_hides_no_garbage_after_it_is_freed(process):
+    """A history without live keys, as after a large deletion, is explained by no other metric."""
+    for process.store_mib in (200, 2000, 0):
+        process.used_mib = 50 + process.store_mib * 3 // 2
+        process.run()
+    assert process.collections == 0
+    process.garbage_mib = 200
+    process.run()
+    assert process.collections == 1
 
 
 def test_unexplained_memory_that_is_alive_causes_one_collection_which_is_logged(process):

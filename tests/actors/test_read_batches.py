@@ -19,7 +19,7 @@ class Listener:
         self.now_s, self._raft = 0.0, FakeMailbox()
         self.scheduler = Scheduler(lambda: self.now_s, lambda: None)
         self.reads = ServerReads(self._raft, None, self.scheduler, None, None, None, None, lambda: self.now_s, float)
-        view = SimpleNamespace(applied_index=1, reader=SimpleNamespace(openings_count=0), copy=lambda: view, hold=int)
+        view = SimpleNamespace(applied_index=1, copy=lambda: view, hold=int)
         self.reads.publish(view)
 
     def spend(self):

@@ -82,8 +82,9 @@ def test_the_space_is_exact_after_changes_during_counts(seed, monkeypatch):
         member.change(random_txn(random, keys))
         for _ in range(random.randrange(5)):
             member.dispatcher.deliver_one()
-    records = list(member.applier.store.view().revisions())
-    assert member.used() == {prefix: Space(*counted(records, prefix)[prefix][2:5]) for prefix in prefixes}
+    view = member.applier.store.view()
+    expected = {prefix: counted(view.revisions(), prefix, 0, view.compact_revision)[prefix] for prefix in prefixes}
+    assert member.used() == {prefix: Space(*usage[2:5]) for prefix, usage in expected.items()}
 
 
 def test_changes_are_observed_only_while_a_prefix_is_limited():

@@ -17,13 +17,16 @@ import actcd.daemon.seats.process  # noqa: F401 - the forks need not import thes
 from actcd.archive.timelines import upkeep
 from actcd.archive.writing.jobs import maintain
 from actcd.cli.cluster import asking
+from actcd.core.mvcc.index import saving
 from actcd.daemon import server
 from actcd.files import filesystem
-from actcd.storage import bookkeeping, leveldb_batch, leveldb_batch_writer, merge_plan
+from actcd.storage import bookkeeping, leveldb_batch_writer, merge_plan
 from actcd.wal.segment import SEGMENT_SIZE_BYTES
 from tests.e2e import forked
 
 SEGMENT_BYTES = 256 << 10
+UNSAVED_BYTES_MIN = 1 << 20
+"""A running member saves its index after about 500 changes, and a stop after 60."""
 
 
 def run(arguments, environment, log, errors):
@@ -32,7 +35,8 @@ def run(arguments, environment, log, errors):
     filesystem.preallocate = lambda file, size: preallocate(file, SEGMENT_BYTES if size == SEGMENT_SIZE_BYTES else size)
     maintain.ROUND_S, asking.ROUNDS_APART_S, bookkeeping.SYNC_S_MAX = 0.25, 0.05, 60.0
     upkeep.merges = lambda timeline, now_ms: merges(timeline, now_ms + 3 * upkeep.MINUTE_MS)
-    leveldb_batch.PIECE_BYTES = leveldb_batch_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 4000
+    leveldb_batch_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 4000
+    saving.UNSAVED_BYTES_MIN = UNSAVED_BYTES_MIN
     renewal = Path(environment["SWEEP_RENEWAL"])
     bookkeeping.Bookkeeping.fullness = lambda _: float(renewal.exists())
     bookkeeping.Bookkeeping.begin_attempt = lambda self: (begin(self), renewal.unlink(missing_ok=True))[0]

@@ -9,12 +9,13 @@ from typing import ClassVar
 
 from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
-from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
+from actcd.core.mvcc.index.saving import REBUILD_MARK
 from actcd.storage.leveldb import open_leveldb
 from tests.disks.disk import Point
 from tests.disks.lab import Failed, until
 from tests.disks.oracle import LEASE, Scenario, encoded
 from tests.support.first_layout import move_records_to_rows
+from tests.support.second_layout import to_second_layout
 
 FAULTS = {
     "create": "kill ENOSPC",
@@ -31,7 +32,7 @@ FAULTS = {
     "lock": "ENOLCK",
 }
 """All other calls fail with EIO."""
-CHECKED = re.compile(r"\.(db|ldb|records|index|seg)$|/snapshot$|incoming|^/tmp/#+$")
+CHECKED = re.compile(r"\.(db|ldb|records|index|keys|seg)$|/snapshot$|incoming|^/tmp/#+$")
 """Files of which a read may also return wrong bytes. Others have no checksums, or a wrong end counts as torn."""
 REPETITIONS_MAX = {"sync": 8, "rename": 8, "read": 5, "write": 3, "create": 3, "remove": 3}
 """A call that is made more often on one kind of file fails this many times, from first to last; by default, 2."""
@@ -177,8 +178,8 @@ class Defrag(Running):
         member.call("maintenance/defragment")
 
 
-class Pieces(Running):
-    """The files exceed the quota, so a large deletion is written in pieces, with merges between them."""
+class LargeDeletion(Running):
+    """The files are near the quota, and the tombstones of a deletion are encoded while they are written."""
 
     wanted = "/db"
     RANGE: ClassVar = {"key": encoded("z"), "range_end": encoded("{")}
@@ -208,7 +209,7 @@ class Pieces(Running):
 
 
 class Rebuild(FirstStart):
-    """The start after a crash between the pieces of a batch."""
+    """The start after a check has found the index wrong."""
 
     wanted = "/db"
 
@@ -226,6 +227,45 @@ class Conversion(FirstStart):
     def prepare(self):
         self.fill(self.lab.member())
         move_records_to_rows(self.member.data_dir / "member" / "db")
+
+
+class SecondConversion(FirstStart):
+    """The store has the second layout, and removed records."""
+
+    wanted = "/db"
+
+    def prepare(self):
+        self.fill(self.lab.member())
+        self.member.up().call("kv/compaction", revision=self.history.revision, physical=True)
+        self.member.stop()
+        to_second_layout(self.member.data_dir / "member" / "db")
+
+
+class SaveIndex(Running):
+    """A running member replaces its saved index."""
+
+    wanted, gate = r"/db$|\.keys|\.log", ".keys"
+
+    def work(self, member):
+        (old,) = member.data_dir.glob("member/db/*.keys")
+        self.history.write(member, 6, 100)
+        self.wait(lambda: not old.exists())
+
+    def expect_recovery(self, *, was_serving=False):
+        super().expect_recovery(was_serving=was_serving)
+        if self.point is None or self.point.fault in {"kill", "torn"}:
+            is_derived = any("derived the key index again" in each.output for each in self.lab.processes)
+            assert not is_derived, "LOST: the saved index"
+        is_tidy = until(lambda: len(list(self.member.data_dir.glob("member/db/*.keys"))) <= 1)
+        assert is_tidy, "LITTER: saved indexes"
+
+
+class SaveIndexAtStop(SaveIndex):
+    def attempt(self):
+        self.history.write(self.member.up(), 2, 100)
+        with self.fault():
+            self.member.stop()
+        self.expect_recovery()
 
 
 class Renewal(Running):
@@ -336,5 +376,6 @@ class SeatRestoresOnStart(RestoreOnStart):
         return member
 
 
-ALL = (FirstStart, Restart, Replay, ForceNewCluster, Stop, Rotation, Defrag, Pieces, Rebuild, Conversion)
+ALL = (FirstStart, Restart, Replay, ForceNewCluster, Stop, Rotation, Defrag, LargeDeletion, Rebuild, Conversion)
+ALL += (SecondConversion, SaveIndex, SaveIndexAtStop)
 ALL += (Renewal, ReceiveSnapshot, ScheduledBackup, InstallRestored, RestoreOnStart, SeatRestoresOnStart)

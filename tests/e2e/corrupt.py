@@ -1,14 +1,14 @@
 """Damages the data of a stopped member in ways that no checksum of the log detects."""
 
+from contextlib import closing
 from pathlib import Path
 
-from actcd.storage import plyvel
+from actcd.core.mvcc.index.saving import SAVED_INDEX, encode_index
+from actcd.core.mvcc.store import Store
+from actcd.storage.leveldb import open_leveldb
 from actcd.storage.records.frame import CHECKSUM_SIZE_BYTES, encode_frame, frame_parts
 from actcd.storage.records.places import KEY_SIZE_BYTES
 from actcd.storage.records.segment import HEADER_SIZE_BYTES
-
-LIVE = b"c"
-"""Prefix of live keys; see docs/internals/mvcc.md."""
 
 
 def change_one_byte(data_dir: Path, value: bytes, changed: bytes) -> int:
@@ -31,10 +31,10 @@ def change_one_byte(data_dir: Path, value: bytes, changed: bytes) -> int:
 
 
 def lose_live_key(data_dir: Path, key: bytes) -> None:
-    """Delete the live record of *key* at a stopped member, and keep its revisions."""
-    database = plyvel.DB(str(data_dir / "member" / "db"))
-    try:
-        assert database.get(LIVE + key)
-        database.delete(LIVE + key)
-    finally:
-        database.close()
+    """Give a stopped member a saved index that lacks *key*, and keep its records."""
+    with closing(open_leveldb(data_dir / "member" / "db")) as backend:
+        store = Store.open(backend)
+        cursor = store.key_index.locate(key)
+        assert cursor.is_found
+        store.key_index.drop_run(cursor, lambda _: False)
+        backend.write([(SAVED_INDEX, backend.save_index(encode_index(store.key_index, store.compaction.finished), 0))])

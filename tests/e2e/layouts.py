@@ -3,6 +3,7 @@
     store-layout-1   the last version with the records in LevelDB
     store-mixed      46b554d, continued by b7bd5fc1: no sizes of garbage, and no small files
     store-layout-2   a seat of 0.9.0 after a restore, with its small files and a received snapshot
+    store-layout-3   removed records, and a saved index that lacks the last record
     raft-log         46b554d, without the store, so that all data comes from the log and its snapshots
 
 ``python -m tests.e2e.layouts NAME`` makes tests/e2e/layouts/NAME.json with the server of this checkout. Make a new file
@@ -23,13 +24,24 @@ from google.protobuf.message import Message
 from actcd.proto import rpc_pb2 as pb
 from actcd.proto.auth_pb2 import Permission
 from tests.e2e.client import Stubs, connect
-from tests.e2e.harness import Server, actcd, running
+from tests.e2e.harness import Program, Server, actcd, running
 
 FOLDER: Final = Path(__file__).with_suffix("")
 EVERY_KEY: Final = b"\0"
 COMPACTED: Final = 12
 SETTINGS: Final = {"snapshot-count": 20}
 """Makes the server write raft snapshots, with entries after the last one."""
+
+_SAVE_EARLY: Final = """
+from actcd.cli.__main__ import main
+from actcd.compiled import use_compiled
+use_compiled()
+from actcd.core.mvcc.index import saving
+saving.UNSAVED_BYTES_MIN = 100_000
+main()
+"""
+SAVING_EARLY: Final = Program("actcd", (sys.executable, "-c", _SAVE_EARLY))
+"""A server that saves its index at a stop after a few changes, and while it runs after fifty."""
 
 _NOT_KEPT: Final = frozenset({"lock", "reserve", "LOCK", "LOG", "LOG.old", "second-names"})
 
@@ -108,11 +120,12 @@ def main(name: str) -> None:
     path = FOLDER / f"{name}.json"
     if path.exists():
         raise SystemExit(f"{path} is kept as it is: choose another name")
-    with TemporaryDirectory() as folder, running(Server(actcd(), Path(folder), SETTINGS)) as server:
+    with TemporaryDirectory() as folder, running(Server(SAVING_EARLY, Path(folder), SETTINGS)) as server:
         with connect(server.endpoint) as client:
             fill(client)
-        server.kill()
-        server.start()  # LevelDB turns its log into a table
+        server.stop()
+        server.program = actcd()
+        server.start()
         with connect(server.endpoint) as client:
             client.kv.Put(pb.PutRequest(key=b"last", value=b"in the log alone"))
             holds = answers(client)

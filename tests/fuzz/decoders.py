@@ -31,7 +31,7 @@ from actcd.core.mvcc import record
 from actcd.core.raft.confchange import holds_changes
 from actcd.core.raft.entry_codec import decode_entry
 from actcd.core.raft.messages import Entry, EntryType, HardState, Message, MessageType
-from actcd.core.wire.varint import field, varint
+from actcd.core.wire.varint import field
 from actcd.net.rafthttp import stream_codec
 from actcd.net.rafthttp.messages import EntryEncoder, decode_message, encode_message
 from actcd.net.tls import certificates, leniency, name_syntax, pem, syntax
@@ -218,7 +218,7 @@ def stored_record(data):
     assert record.decode_kv(data) == (kv.key, kv.create_revision, kv.mod_revision, kv.version, kv.value, kv.lease)
     assert (record.key_of(data), record.mod_revision_of(data)) == (kv.key, kv.mod_revision)
     assert (record.number_of(data, 0x20), record.number_of(data, 0x30)) == (kv.version, kv.lease)
-    assert record.succession(data, kv.key)[1:] == (kv.version, kv.lease)
+    assert record.numbers_of(data) == (kv.create_revision, kv.version, kv.lease)
 
 
 @decoder(frame.encode_frame(b"r" + RECORD_KEY, KV.SerializeToString()) * 2)
@@ -313,7 +313,7 @@ def append_stream(data):
 
 # -- archives ----------------------------------------------------------------------------------------------------------
 
-ROWS = [layout.Row(each, 0, False, record.encode_kv(b"k", b"\x02", varint(each), 1, b"v", 0)) for each in (2, 3)]
+ROWS = [layout.Row(each, 0, False, record.encode_kv(b"k", 2, each, 1, b"v", 0)) for each in (2, 3)]
 
 
 def written_segment():

@@ -13,10 +13,9 @@ from hypothesis import strategies as st
 
 from actcd.core.errors import EtcdError
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.key_encoding import ATTACHED, CURRENT, HISTORY, Bucket, after, record_key
+from actcd.core.mvcc.key_encoding import Bucket, record_key
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_all, hash_kv
-from actcd.core.mvcc.upkeep.rebuild import rebuild
 from actcd.core.mvcc.watch.event import RevisionEvents
 from actcd.core.mvcc.watch.history import History
 from actcd.core.steps import finish
@@ -84,14 +83,15 @@ def content(store: Store) -> dict[bytes, bytes]:
 
 @given(history=HISTORIES)
 @settings(max_examples=150, deadline=None)
-def test_rebuilding_restores_the_derived_data(history: History) -> None:
+def test_the_index_follows_from_the_records(history: History) -> None:
     """Histories, live state and attachments follow from the records alone, even after compactions."""
+
+    def served(store):
+        revisions = range(max(store.compact_revision, 1), store.revision + 1)
+        return [store.view().range(b"\0", b"\0", revision) for revision in revisions], list(store.attached_keys())
+
     store = store_with(history)
-    expected = content(store)
-    spaces = (HISTORY, CURRENT, ATTACHED)
-    store.backend.write([(key, None) for space in spaces for key in store.backend.scan_keys(space, after(space))])
-    rebuild(store.backend)
-    assert content(store) == expected
+    assert served(Store.open(store.backend)) == served(store)
 
 
 @given(history=HISTORIES)
@@ -108,8 +108,8 @@ def test_a_store_survives_export_and_import(history: History) -> None:
             database = Database("state", [(name, file.items(name)) for name in file.buckets])
             assert import_database(database, without_file := MemoryBackend()) == imported
     assert list(without_file.scan(b"", b"\xff")) == list(copy.scan(b"", b"\xff"))
-    assert imported.key_count == store.view().count(b"\0", b"\0")
     opened = Store.open(copy)
+    assert (imported, opened.view().count(b"\0", b"\0")) == ((), store.view().count(b"\0", b"\0"))
     assert content(opened) == content(store)
     assert opened.revision == store.revision
     assert (opened.applied_index, opened.applied_term) == (store.applied_index, store.applied_term)
@@ -147,9 +147,9 @@ def test_a_raised_revision_without_a_key_is_imported(tmp_path: Path) -> None:
     store.revision = 1000
     export(store.view(), tmp_path / "db")
     copy = MemoryBackend()
-    assert import_into(tmp_path / "db", copy).key_count == 1
+    import_into(tmp_path / "db", copy)
     opened = Store.open(copy)
-    assert opened.revision == 1000
+    assert (opened.revision, opened.view().count(b"\0", b"\0")) == (1000, 1)
     assert len(opened.view().range(b"\x00", b"\x00")) == 1
     assert History(opened.view()).revised(3, 10, False) == [RevisionEvents(1000, [])]
     assert hash_kv(opened.view(), 0, google_crc32c.extend).revision == 1000
@@ -201,10 +201,9 @@ def test_an_export_has_the_state_of_its_beginning(tmp_path: Path) -> None:
 )
 def test_invalid_records_are_rejected(tmp_path: Path, key: bytes, kv: bytes) -> None:
     """The store reads records without checking them again, so the import must reject invalid ones."""
-    backend = MemoryBackend()
+    view = Store.open(backend := MemoryBackend()).view()
     backend.write([(b"r" + key, kv)])
-    view = Store.open(MemoryBackend()).view()
-    view.reader, view.revision = backend, (1 << 63) - 1
+    view.revision = (1 << 63) - 1
     export(view, tmp_path / "db")
     with pytest.raises(NotAStore, match=r"contains an invalid record at offset \d+: "):
         import_into(tmp_path / "db", MemoryBackend())

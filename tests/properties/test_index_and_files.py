@@ -1,6 +1,6 @@
-"""The key index has the live rows of the real store's files, and each view keeps its own, in random histories.
+"""The key index agrees with the real store's files, and each view keeps its own, in random histories.
 
-All lists are repeated with keys only, so a stale entry of any cache would show.
+All lists are repeated with keys only, which the index answers alone.
 """
 
 import shutil
@@ -9,8 +9,9 @@ from random import Random
 import pytest
 
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.index.key_records import PERIOD_AGES
-from actcd.core.mvcc.index.past_keys import KEPT_BYTES_MIN
+from actcd.core.mvcc.index.key_index import row_of
+from actcd.core.mvcc.index.row_block import MAIN
+from actcd.core.mvcc.index.saving import SAVED_INDEX, encode_index
 from actcd.core.mvcc.range_reader import read_range
 from actcd.core.mvcc.record import KeyValue, decode_kv, untagged
 from actcd.core.mvcc.store import Store
@@ -57,15 +58,13 @@ class History:
         store.advance(store.applied_index + 1, 1)
         self.states[store.revision] = state
 
-    def build(self):
-        self.store.build_key_index_step(self.random.choice([50, 1000]))
+    def save(self):
+        store = self.store
+        pieces = encode_index(store.key_index.copy(), store.compaction.finished)
+        store.staging.change(SAVED_INDEX, store.backend.save_index(pieces, 0))
 
     def flush(self):
         self.store.flush()
-
-    def age(self):
-        for _ in range(self.random.choice([1, PERIOD_AGES - 1])):
-            self.store.key_index.age()
 
     def pin(self):
         self.views = [*self.views[-2:], self.store.view().pin()]
@@ -76,12 +75,13 @@ class History:
         while not self.store.compaction_step(1000):
             pass
         self.flush()
-        self.store.backend.compact(b"r", b"s")  # the rows' hints lead to replaced files
+        self.store.backend.compact(b"r", b"s")
 
     def kill(self):
         self.views = []
         self.store.backend.close()
         self.store = Store.open(open_leveldb(self.folder / "db", durable=False))
+        assert self.store.index_fault == ""
 
     def _export(self):
         self.write()
@@ -106,7 +106,6 @@ class History:
         self.store = Store.open(backend)
 
     def check(self):
-        """Later views read first, because earlier ones then find their indexes of past revisions."""
         views = [self.store.view(), *reversed(self.views)]
         revision = self.random.choice(views).revision - self.random.randrange(2)
         for view in views:
@@ -114,7 +113,7 @@ class History:
                 assert_lists(view, revision, self.states[revision])
         view = self.random.choice(views)
         assert_lists(view, 0, self.states[view.revision])
-        for _ in range(2):  # their indexes are derived from later ones, and their rows from predecessors
+        for _ in range(2):
             revision = self.random.randint(max(view.compact_revision, view.revision - 10, 1), view.revision)
             bounds = self.random.choice([(b"k", b"l"), sorted(self.random.sample(KEYS, 2))])
             assert_lists(view, revision, self.states[revision], *bounds)
@@ -124,12 +123,7 @@ class History:
 @pytest.mark.parametrize("seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.extended) for seed in range(2, 12))])
 def test_the_index_follows_the_files(tmp_path, monkeypatch, seed):
     make_revisions_large(monkeypatch, events_count=40)
-    monkeypatch.setattr("actcd.core.mvcc.index.past_keys.UNDONE_MIN", seed % 2 * 1000)
-    if seed % 4 in {1, 2}:
-        monkeypatch.setattr("actcd.core.mvcc.index.key_records.SIZE_BYTES_MAX", 50_000)
-        monkeypatch.setattr("actcd.core.mvcc.index.past_keys.SIZE_BYTES_MAX", KEPT_BYTES_MIN)
-    weights = {"write": 12, "build": 6, "pin": 5, "flush": 3, "age": 3, "compact": 2}
-    weights |= {"kill": 1, "install": 1, "restore": 1}
+    weights = {"write": 13, "save": 3, "pin": 5, "flush": 4, "compact": 4, "kill": 3, "install": 1, "restore": 1}
     history = History(tmp_path, seed)
     try:
         for action in history.random.sample(list(weights), 102, counts=[3 * each for each in weights.values()]):
@@ -139,21 +133,29 @@ def test_the_index_follows_the_files(tmp_path, monkeypatch, seed):
         history.store.close()
 
 
+def drop(index, key):
+    index.drop_run(index.locate(key), lambda _: False)
+
+
+def point_to_another_record(index):
+    rows, row = row_of(index.locate(b"a"))
+    rows[row + MAIN] = 3
+
+
 @pytest.mark.parametrize(
-    "damage",
+    ("damage", "fault"),
     [
-        lambda keys: keys.remove(b"a"),
-        lambda keys: keys.remove(b"b"),
-        lambda keys: keys.add(b"c"),
-        lambda keys: keys.put(keys.locate(b"a"), b"a", keys.row(b"b")),
+        (lambda index: drop(index, b"a"), "it does not serve the change at revision 2"),
+        (lambda index: drop(index, b"b"), "it does not serve the change at revision 3"),
+        (lambda index: index.add(index.locate(b"c"), b"c", 3, 2, (3, 1, 0), 0), "it serves a key without a record"),
+        (point_to_another_record, "it does not serve the change at revision 2"),
     ],
 )
-def test_the_periodic_check_finds_a_wrong_index(damage):
+def test_the_periodic_check_finds_a_wrong_index(damage, fault):
     store = Store.open(MemoryBackend())
-    transaction = store.transaction()
-    transaction.put(b"a", b"1")
-    transaction.put(b"b", b"2")
-    transaction.end()
-    store.build_key_index_step(10)
-    damage(store.key_index.live_keys)
-    assert finish(check_integrity_steps(store.view().pin())) == "its index of keys differs from its files"
+    for key in (b"a", b"b"):
+        transaction = store.transaction()
+        transaction.put(key, b"value")
+        transaction.end()
+    damage(store.key_index)
+    assert finish(check_integrity_steps(store.view().pin())) == fault

@@ -40,7 +40,7 @@ REQUESTS = st.builds(
 
 
 @cache
-def filled(*, is_indexed) -> tuple[View, NaiveHistory]:
+def filled() -> tuple[View, NaiveHistory]:
     """Return a view of a store and its model, with various values and leases. Some keys were written twice."""
     store, model = Store.open(MemoryBackend()), NaiveHistory()
     kv = KvExecutor(store, FakeLeases(set()), ResponseHeaders(0, 0))
@@ -50,15 +50,13 @@ def filled(*, is_indexed) -> tuple[View, NaiveHistory]:
         model.put(key, value or b"*" * 9000, lease)
         model.end()
     store.flush(sync=False)
-    if is_indexed:
-        store.build_key_index_step(2 * COUNT)
     return store.view(), model
 
 
-@given(request=REQUESTS, is_indexed=st.booleans())
-def test_long_ranges_equal_a_list(request: RangeRequest, is_indexed: bool) -> None:
+@given(request=REQUESTS)
+def test_long_ranges_equal_a_list(request: RangeRequest) -> None:
     """Records are decoded in parts. None may be lost between the parts, or change places."""
-    view, model = filled(is_indexed=is_indexed)
+    view, model = filled()
     header = ResponseHeaders(0, 0).encode(view.revision, 0)
     assert RangeResponse.FromString(finish(range_response(view, request, header))) == model.range(request)
 
@@ -67,7 +65,7 @@ def test_long_ranges_equal_a_list(request: RangeRequest, is_indexed: bool) -> No
 @given(keys_only=st.booleans(), size_bytes_max=st.integers(1, 50_000), count_max=st.integers(0, COUNT))
 def test_parts_of_a_long_range_are_complete(keys_only: bool, size_bytes_max: int, count_max: int) -> None:
     """Each part begins where the last one ended, and has the number of its keys."""
-    view, model = filled(is_indexed=True)
+    view, model = filled()
     request = RangeRequest(key=b"0", range_end=b"\0", keys_only=keys_only)
     found = RangeResponse()
     key = b"0"

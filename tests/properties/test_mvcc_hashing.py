@@ -5,14 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 import google_crc32c
-import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from actcd.cli.data.restore import raise_revision
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.upkeep import hashing, kept_revisions
 from actcd.core.mvcc.upkeep.hashing import hash_compaction_steps, hash_kv
 from actcd.core.steps import finish
 from tests.support.naive_history import NaiveHistory
@@ -38,18 +36,6 @@ CAME_BACK_AT_ONCE = [
     Step(b"a", deletes_all=False, deletes=False, puts=True),
     Step(b"a", deletes_all=False, deletes=True, puts=True),
 ]
-
-
-@pytest.fixture(
-    autouse=True, scope="module", params=[("from_history", 0), ("from_live_rows", 0), ("from_live_rows", 99)]
-)
-def way(request):
-    """Members with the same keys may choose different ways to find the kept revisions."""
-    with pytest.MonkeyPatch.context() as patch:
-        name, lookups_max = request.param
-        patch.setattr(hashing, "kept_revisions", getattr(kept_revisions, name))
-        patch.setattr(kept_revisions, "LOOKUPS_MAX", lookups_max)
-        yield
 
 
 def _run(steps: list[Step]) -> tuple[Store, NaiveHistory]:

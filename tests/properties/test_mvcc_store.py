@@ -24,7 +24,6 @@ from actcd.core.apply.range import range_response
 from actcd.core.apply.validation import check_txn
 from actcd.core.errors import Compacted, DuplicateKey, EtcdError, FutureRevision
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.index.key_records import PERIOD_AGES
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
@@ -268,21 +267,10 @@ class StoreMachine(RuleBasedStateMachine):
             for change in left
         ]
 
-    @rule(limit=st.sampled_from([1, 2, 100]))
-    def build_key_index_step(self, limit: int) -> None:
-        self.store.build_key_index_step(limit)
-
-    @rule()
-    def age_the_caches(self) -> None:
-        for _ in range(PERIOD_AGES - 1):
-            self.store.key_index.age()
-
     @invariant()
     def all_keys_are_listed(self) -> None:
-        """The cached attributes of keys must not outlive a change."""
-        if self.store.key_index.live_keys is not None:
-            request = RangeRequest(key=b"\0", range_end=b"\0", keys_only=True)
-            self._compare_range(request, lambda: finish(self.kv.range(request)))
+        request = RangeRequest(key=b"\0", range_end=b"\0", keys_only=True)
+        self._compare_range(request, lambda: finish(self.kv.range(request)))
 
     @rule(back=BACK)
     def hash_keys(self, back: int) -> None:
@@ -371,6 +359,6 @@ TestStore.settings = settings(max_examples=100, stateful_step_count=30, deadline
 
 
 def test_the_store_with_large_revisions(monkeypatch):
-    """Transactions read their own deletions, which are spread over several generations."""
+    """Transactions read their own deletions, which take several steps."""
     make_revisions_large(monkeypatch, events_count=1)
     run_state_machine_as_test(StoreMachine, settings=TestStore.settings)

@@ -12,6 +12,7 @@ import google_crc32c
 import pytest
 
 from actcd.core.mvcc.backend import JobCancelled, MemoryBackend
+from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import hash_kv
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
@@ -20,7 +21,6 @@ from actcd.storage import leveldb
 from actcd.storage.bbolt.export import Export, export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.records.frame import encode_frame
-from actcd.storage.records.manifest import GARBAGE, GARBAGE_END
 from tests.support.samples import sampled
 
 KEYS = [b"key%d" % number for number in range(12)]
@@ -233,8 +233,7 @@ def test_files_hold_at_most_twice_the_live_bytes_for_any_sizes_and_lifetimes(see
             while not store.compaction_step(100):
                 pass
             store.flush()
-            if number % 200 == 0:  # an earlier version has not counted the sizes
-                store.backend.write([(key, None) for key in store.backend.scan_keys(GARBAGE, GARBAGE_END)])
+            if number % 200 == 0:
                 store.close()
                 store = Store.open(open_leveldb(tmp_path, durable=False))
             log = store.backend.log
@@ -274,10 +273,9 @@ def test_closing_cancels_a_job_and_waits_for_it(tmp_path, monkeypatch):
     pair.disk.flush()
     view = pair.disk.view().pin()
 
-    def endless(_log, _run, dead, rest):
+    def endless(_log, _run, _dead, rest):
         is_rewriting.set()
         while True:
-            next(dead, None)
             rest()
 
     monkeypatch.setattr(leveldb, "rewrite", endless)
@@ -287,7 +285,7 @@ def test_closing_cancels_a_job_and_waits_for_it(tmp_path, monkeypatch):
         pair.backend.close()
         assert isinstance(job.exception(), JobCancelled)
     with pytest.raises(JobCancelled):
-        view.range(b"key", b"kez")
+        view.bucket_get(Bucket.LEASE, b"lease")
 
 
 def test_views_stay_readable_while_other_threads_write_and_clean(tmp_path, monkeypatch):

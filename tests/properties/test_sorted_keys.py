@@ -1,6 +1,5 @@
 """SortedKeys against a plain set."""
 
-from bisect import bisect_left
 from random import Random
 
 import pytest
@@ -18,7 +17,7 @@ SHAPES = {
 
 
 @pytest.mark.parametrize("shape", SHAPES)
-def test_ranges_are_those_of_a_sorted_set(shape):
+def test_the_keys_are_those_of_a_sorted_set(shape):
     random, make_key = Random(1), SHAPES[shape]
     keys, model = SortedKeys(), {make_key(random) for _ in range(500)}
     for part in (sorted(model)[:100], sorted(model)[100:]):
@@ -30,37 +29,16 @@ def test_ranges_are_those_of_a_sorted_set(shape):
             model.add(key)
         start, stop = make_key(random), make_key(random)
         inside = sorted(key for key in model if start <= key < stop)
-        assert keys.first(start, keys.count(start, stop)) == inside
         assert keys.first_from(start) == min((key for key in model if key >= start), default=None)
         if random.random() < 0.3:
             share, copied = random.choice([0.5, 0.98, 1]), keys.copy()
             removed = [key for key in inside if random.random() < share]
-            keys.remove_all(removed)
+            for key in removed:
+                keys.remove(key)
             assert copied.to_list() == sorted(model)
             model.difference_update(removed)
-        assert len(keys) == keys.count(b"", None) == len(model)
-        assert keys.first(b"", len(model) + 1) == sorted(model)
-
-
-@pytest.mark.parametrize("shape", SHAPES)
-def test_each_copy_keeps_the_rows_of_its_keys(shape):
-    """A row is unknown, a pointer, or a pointer with its hint."""
-    random, sets = Random(1), [(SortedKeys(has_rows=True), {})]
-    for _ in range(25):
-        keys, model = random.choice(sets[-2:])
-        for key in [SHAPES[shape](random) for _ in range(200)] + random.sample(list(model), len(model) // 20):
-            assert keys.row(key) == model.get(key)
-            row = random.randbytes(random.choice([0, 19, 31]))
-            keys.put(keys.locate(key), key, row)
-            model[key] = row
-        sets.append((keys.copy(), model.copy()))
-        removed = sorted(model)[random.randrange(len(model)) :][: random.choice([1, 300])]
-        keys.remove_all(removed)
-        for key in removed:
-            del model[key]
-    for keys, model in sets:
-        some, start = keys.first_rows(b"", 150)
-        assert some + keys.first_rows(start, len(model))[0] == [model[key] for key in sorted(model)]
+        assert len(keys) == len(model)
+        assert keys.to_list() == sorted(model)
 
 
 @pytest.mark.parametrize("shape", ["short", "zeros and prefixes", "paths"])
@@ -75,7 +53,7 @@ def test_halves_are_as_small_as_packed_blocks(shape):
 
 
 @pytest.mark.parametrize("order", sampled(["ascending", "descending", "random", "in steps"], "random", "in steps"))
-def test_keys_in_many_block_lists_are_counted_listed_and_removed(order):
+def test_keys_in_many_block_lists_are_listed_and_removed(order):
     random, keys = Random(1), SortedKeys()
     model = sorted({b"/jobs/%d" % random.getrandbits(random.randrange(12, 40)) for _ in range(60_000)})
     if order == "in steps":
@@ -84,32 +62,23 @@ def test_keys_in_many_block_lists_are_counted_listed_and_removed(order):
     else:
         for key in {"ascending": model, "descending": model[::-1], "random": random.sample(model, len(model))}[order]:
             assert keys.add(key)
-    assert len(keys._block_lists) > 3
+    assert len(keys.block_lists) > 3
     while model:
-        assert keys.first(b"", len(model) + 1) == keys.to_list() == model
+        assert keys.to_list() == model
         assert [keys.first_from(start) for start in [b"", *[key + b"\0" for key in model]]] == [*model, None]
-        for start, stop in [sorted(b"/jobs/%d" % random.randrange(1000) for _ in range(2)) for _ in range(50)]:
-            first = bisect_left(model, start)
-            assert keys.count(start, stop) == bisect_left(model, stop) - first
-            assert keys.count(start, None) == len(model) - first
-            assert keys.first(start, 300) == model[first : first + 300]
-            part, inside = keys.copy_range(start, stop), model[first : bisect_left(model, stop)]
-            assert part.first(start, part.count(start, stop)) == inside
-            part.remove_all(inside)
-            part.add(start)
-            assert part.count(start, stop) == (start < stop)
         first = random.randrange(len(model))
         removed = model[first : first + 25_000]
-        keys.remove_all(removed)
+        for key in removed:
+            keys.remove(key)
         del model[first : first + 25_000]
         for key in removed[::50]:  # where block_lists and blocks were removed
             assert keys.add(key)
         for key in removed[::50]:
             keys.remove(key)
-    assert (len(keys), len(keys._block_lists)) == (0, 1)
+    assert (len(keys), len(keys.block_lists)) == (0, 1)
 
 
 def test_the_empty_key_can_be_the_first_of_a_step():
     keys = SortedKeys()
     keys.extend([b"", b"a"])
-    assert keys.first(b"", 3) == [b"", b"a"]
+    assert keys.to_list() == [b"", b"a"]

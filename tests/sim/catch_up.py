@@ -22,6 +22,7 @@ from tests.sim.member import SimMember, peer_urls
 from tests.sim.overload.mixes import Mix, Writer
 from tests.sim.overload.run import Client, Run
 from tests.sim.snapshot_transfers import PIECES, Upload
+from tests.support.large_revisions import save_indexes_often
 
 SCALE = 2000
 WRITES_PER_S = 10
@@ -154,6 +155,7 @@ class CatchUp(Run):
 def run(seed, story=None):
     """Return the failure of *seed*, or an empty text."""
     with pytest.MonkeyPatch.context() as patch:
+        save_indexes_often(patch, 200)
         try:
             CatchUp(seed, story or story_of(seed), patch).play()
         except Failure as failure:

@@ -21,6 +21,9 @@ from tests.sim.store import APPLIED_INDEX
 from tests.sim.store_model import StoreModel
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from actcd.core.mvcc.store import Store
     from actcd.core.raft.messages import Entry
     from actcd.core.raft.node import RaftNode
     from actcd.core.types import Term
@@ -142,19 +145,25 @@ class RaftChecks:
 
 
 class StoreChecks:
-    """Compares one member's store with all others, and with its own records.
+    """Compares one member's store with all others, and its key index with its own records.
 
     A StoreWatcher, once the store is complete.
     """
 
-    def __init__(self, name: str, backend: SimBackend, checks: Checks) -> None:
+    def __init__(self, name: str, backend: SimBackend, store: Callable[[], Store], checks: Checks) -> None:
         self._name = name
         self._backend = backend
+        self._store = store
         self._checks = checks
         self._implied: StoreModel
 
     def whole(self) -> None:
-        """Check the whole store after it was opened, or replaced by another member's."""
+        """Check the whole store, which is open."""
+        self.replaced()
+        self._implied.check_all(self._store())
+
+    def replaced(self) -> None:
+        """Check the contents that have come from another member.  The index is checked at the next write."""
         self._implied = StoreModel(self._name, self._backend)
         index = self._backend.get(APPLIED_INDEX)
         if index is not None:
@@ -172,7 +181,7 @@ class StoreChecks:
         for key, value in changes:
             if key == APPLIED_INDEX and value is not None:
                 self._compare(int.from_bytes(value), digest)
-        self._implied.wrote(changes, self._backend)
+        self._implied.wrote(changes, self._store())
 
     def _compare(self, index: int, digest: int) -> None:
         known = self._checks.digests.setdefault(index, digest)
@@ -192,9 +201,9 @@ class Checks:
         self.digests: dict[int, int] = {}
         """Digests of the contents that all stores have in common, by applied index."""
 
-    def store_of(self, name: str, backend: SimBackend) -> StoreChecks:
-        """Return the checks of one member's store."""
-        return StoreChecks(name, backend, self)
+    def store_of(self, name: str, backend: SimBackend, store: Callable[[], Store]) -> StoreChecks:
+        """Return the checks of one member's store, which *store* returns while it is open."""
+        return StoreChecks(name, backend, store, self)
 
     def restarted(self, member: SimMember) -> None:
         """Reset the state of *member*, which has restarted."""

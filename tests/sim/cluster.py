@@ -31,7 +31,7 @@ from tests.sim.schedule import Schedule, Trace
 from tests.sim.settings import LIVENESS_S, SAFETY_S, Settings, dispatcher, from_seed
 from tests.sim.users import Users
 from tests.sim.watchers import Watcher
-from tests.support.large_revisions import make_revisions_large
+from tests.support.large_revisions import make_revisions_large, save_indexes_often
 
 if TYPE_CHECKING:
     from actcd.actors.runtime.actor import NodeActor
@@ -236,6 +236,7 @@ def run(seed: int, *, lines_max: int | None = 200, plant: str = "") -> Result:
     try:
         with pytest.MonkeyPatch.context() as limits:
             limits.setattr("bcrypt.gensalt", lambda *_, **__: SALT)
+            save_indexes_often(limits, cluster.settings.unsaved_changes)
             if cluster.settings.rows_per_step:
                 make_revisions_large(limits, cluster.settings.rows_per_step)
             cluster.run()

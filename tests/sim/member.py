@@ -45,6 +45,7 @@ if TYPE_CHECKING:
     from actcd.actors.runtime.actor import NodeActor
     from actcd.actors.runtime.address import Address
     from actcd.config.urls import Url
+    from actcd.core.mvcc.store import Store
     from actcd.core.raft.messages import Snapshot
     from actcd.core.raft.node import RaftNode
     from actcd.core.types import MemberId
@@ -133,7 +134,7 @@ class SimMember:
         self.fs = cluster.planted.files(self._fuse, self._spend_sync)
         self.backend = cluster.planted.store(self._fuse, self._wait_for_store, self._spend_sync)
         self.fs.store_bytes = self.backend.files_bytes
-        self._checks = cluster.checks.store_of(self.name, self.backend)
+        self._checks = cluster.checks.store_of(self.name, self.backend, self._store)
         root = Path("/data")
         self._directory = DataDirectory(root, root / "member" / "wal", Content.EMPTY, -1)
         self.fs.make_folder(self._directory.snap)
@@ -270,6 +271,9 @@ class SimMember:
         self.backend.open()
         return self.backend
 
+    def _store(self) -> Store:
+        return self.booted.applier.store
+
     def _open_when_published(self) -> None:
         host = self.host
         if host is None or not host.alive:
@@ -354,7 +358,7 @@ class SimMember:
             self._cluster.faults.installs(self)
             self.backend.watcher = None
             replace_store(snapshot)
-            self._checks.whole()
+            self._checks.replaced()
             self.backend.watcher = self._checks
 
         return replace

@@ -18,7 +18,8 @@ from actcd.actors.serve.actor import ServeActor
 from actcd.actors.wal.actor import WalActor
 from actcd.core.apply.overload import Hold
 from actcd.core.lease.lease_events import Checkpointed
-from actcd.core.mvcc.key_encoding import CURRENT
+from actcd.core.mvcc.index.saving import SAVED_INDEX
+from actcd.core.mvcc.key_encoding import RECORDS
 from actcd.core.raft.role import Role
 from actcd.core.types import LeaseId
 from actcd.proto.raft_internal_pb2 import InternalRaftRequest
@@ -239,20 +240,32 @@ class SnapshotViews(SimBackend):
     views_hold_snapshots = True
 
 
-class LiveKeysLast(SimBackend):
-    """A store that, while it is filled from a snapshot, is marked as complete before it contains its live keys."""
+class RecordsLast(SimBackend):
+    """A store that, while it is filled from a snapshot, is marked as complete before it contains its records."""
 
     _late: Changes = []  # noqa: RUF012 - replaced, never modified
 
     def write(self, changes: Iterable[tuple[bytes, bytes | None]], *, sync: bool = False) -> None:
         listed = list(changes)
-        if self.get(APPLIED_INDEX) is None:
-            self._late = [*self._late, *(item for item in listed if item[0].startswith(CURRENT) and item[1])]
-            listed = [item for item in listed if item not in self._late]
+        if self.watcher is None and self.get(APPLIED_INDEX) is None:
+            self._late = [*self._late, *(item for item in listed if item[0].startswith(RECORDS) and item[1])]
+            listed = [item for item in listed if not (item[0].startswith(RECORDS) and item[1])]
         super().write(listed, sync=sync)
         if self._late and self.get(APPLIED_INDEX) is not None:
             late, self._late = self._late, []
+            self._fuse.light(0)  # random crashes rarely hit this moment
             super().write(late, sync=sync)
+
+
+class IndexNamedEarly(SimBackend):
+    """A store that names a saved index at once, before it contains the changes that the index describes."""
+
+    def save_index(self, pieces: Iterable[bytes], size_bytes: int, *, in_background: bool = False) -> bytes:
+        name = super().save_index(pieces, size_bytes, in_background=in_background)
+        watcher, self.watcher = self.watcher, None
+        self.write([(SAVED_INDEX, name)])
+        self.watcher = watcher
+        return name
 
 
 class TrustingFile(SimFile):
@@ -383,7 +396,12 @@ PLANTS = {
         WalActor,
         EntriesBehindSnapshot,
     ),
-    "live-keys-last": Mutant((("kill", 0.3), ("isolate_leader", 0.3)), SHORT_LOGS, store=LiveKeysLast),
+    "index-named-early": Mutant(
+        (("kill", 0.5), ("power", 0.5)),
+        {**RESPONSIVE, "members": 1, "clients": 6, "think_s": 0.02, "changes_members": False, "unsaved_changes": 5},
+        store=IndexNamedEarly,
+    ),
+    "records-last": Mutant((("kill", 0.3), ("isolate_leader", 0.3)), SHORT_LOGS, store=RecordsLast),
     "cache-is-durable": Mutant((("sync_error", 0.3), ("kill", 0.3), ("power", 0.1)), {}, files=TrustingFileSystem),
     "hang-at-second-snapshot": Mutant(
         (("kill", 0.15),),

@@ -90,6 +90,8 @@ class Settings:
     segment_size_bytes: int
     rows_per_step: int
     """Scales down the limits of long work, because clients use few keys.  0 keeps the real ones."""
+    unsaved_changes: int
+    """A member saves its key index after about this many changes."""
     faults: tuple[tuple[str, float], ...]
     """Kinds of faults, with their rates."""
 
@@ -155,6 +157,7 @@ def from_seed(seed: int) -> Settings:
         authenticates=Random(f"authenticates {seed}").random() < AUTHENTICATES_SHARE,
         segment_size_bytes=random.choice((4096, 65536)),
         rows_per_step=Random(f"steps {seed}").choice((0, 1, 1, 2, 3)),
+        unsaved_changes=Random(f"indexes {seed}").choice((5, 30, 200)),
         faults=tuple((kind, rate) for kind in chosen),
     )
 

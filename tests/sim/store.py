@@ -1,7 +1,7 @@
 """One member's store, including the effects of crashes.
 
 A killed process loses no written data.  A power failure keeps a random prefix of the writes since the last sync,
-because LevelDB writes its log in order.
+because LevelDB writes its log in order.  It may also lose the newest saved index, whose folder is not synced.
 
 LevelDB keeps the old version of a row that is deleted while one of its snapshots is open.  A later merge of tables may
 drop the deletion alone, and the row exists again.
@@ -18,8 +18,9 @@ from sortedcontainers import SortedDict
 
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES
 from actcd.core.mvcc.backend import ListedBatch, MemoryBackend
-from actcd.core.mvcc.key_encoding import HISTORY, LAYOUT, RECORDS, Bucket
+from actcd.core.mvcc.key_encoding import LAYOUT, RECORDS, Bucket, record_revision
 from actcd.core.mvcc.open_snapshots import OpenSnapshots
+from actcd.proto.kv_pb2 import KeyValue
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 APPLIED_INDEX = Bucket.META.prefix + b"consistent_index"
 _OWN_PROGRESS = Bucket.META.prefix + b"finishedCompactRev"
 """Progress of removing compacted data.  It may differ between members with the same applied index."""
+INDEX_LOSS_SHARE = 0.2
 
 
 class StoreWatcher(Protocol):
@@ -82,6 +84,8 @@ class SimBackend(MemoryBackend):
         self._old_versions: dict[bytes, bytes] = {}
         """Values that only a deletion hides."""
         self._digest = 0
+        self.live_keys: dict[bytes, bytes] = {}
+        """The key of each live key's record."""
         self.free_bytes: Callable[[], int] = lambda: BOUNDLESS_BYTES
         """Returns the free space on its disk."""
         self.make_room: Callable[[], None] = lambda: None
@@ -110,10 +114,31 @@ class SimBackend(MemoryBackend):
             self.sync()
 
     def _change(self, changes: Changes) -> None:
-        for key, value in dict(changes).items():
-            if is_shared(key):
-                self._digest ^= item_digest(key, self.get(key)) ^ item_digest(key, value)
-        super().write(changes)
+        for key, value in changes:
+            self._add_to_digest(key, self.get(key), value)
+            super().write([(key, value)])
+
+    def _add_to_digest(self, key: bytes, old: bytes | None, value: bytes | None) -> None:
+        if is_shared(key):
+            self._digest ^= item_digest(key, old) ^ item_digest(key, value)
+        elif key[:1] == RECORDS and (kv := value or old):
+            name = KeyValue.FromString(kv).key
+            live = self.live_keys.get(name)
+            if live is not None and (value is not None or live == key):
+                self._digest ^= item_digest(live, self.get(self.live_keys.pop(name)))
+            if value is not None and not record_revision(key)[2]:
+                self.live_keys[name] = key
+                self._digest ^= item_digest(key, value)
+
+    def save_index(self, pieces: Iterable[bytes], size_bytes: int, *, in_background: bool = False) -> bytes:
+        self._fuse.burn()
+        self._spend()
+        return super().save_index(pieces, size_bytes, in_background=in_background)
+
+    def collect_garbage(self, fullness: float = 0.0, *, lacks_space: bool = False) -> None:
+        del fullness
+        if lacks_space:
+            self.saved_indexes = {}
 
     def _keep_old_versions(self, changes: Changes) -> None:
         if self.views_hold_snapshots and self.open_snapshots.count:
@@ -152,10 +177,11 @@ class SimBackend(MemoryBackend):
         for changes in kept:
             super().write(changes)
         self._keep()
-        self._digest = 0
+        self._digest, self.live_keys = 0, {}
         for key, value in self._items.items():
-            if is_shared(key):
-                self._digest ^= item_digest(key, value)
+            self._add_to_digest(key, None, value)
+        if self.saved_indexes and random.random() < INDEX_LOSS_SHARE:
+            self.saved_indexes.popitem()
 
     def digest_now(self) -> int:
         """Return the digest of all data that must be equal on members with the same applied index."""
@@ -165,9 +191,9 @@ class SimBackend(MemoryBackend):
 def is_shared(key: bytes) -> bool:
     """Return whether the value of *key* depends only on the log.
 
-    Records are excluded, because they are compared one by one.
+    Records are excluded, because members remove them at their own pace.  Only those of live keys are in the digest.
     """
-    return key[:1] not in {RECORDS, HISTORY, LAYOUT} and key != _OWN_PROGRESS
+    return key[:1] not in {RECORDS, LAYOUT} and key != _OWN_PROGRESS
 
 
 def item_digest(key: bytes, value: bytes | None) -> int:

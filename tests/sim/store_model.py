@@ -1,120 +1,110 @@
-"""Compares the records of a store with the data derived from them: histories, live keys and attachments to leases.
+"""Compares the records of a store with its key index: live keys, histories and attachments to leases.
 
-Reads of the latest revision use only the live keys, while members compare only records.  If live keys are missing or
-outdated, only clients would notice.
+Reads use only the index, while members compare only records.  If the index is wrong, only clients would notice.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.core.mvcc.key_encoding import (
-    ATTACHED,
-    CURRENT,
-    HISTORY,
-    RECORDS,
-    TOMBSTONE,
-    after,
-    attached_key,
-    attached_parts,
-    history_key,
-    record_key,
-    record_revision,
-)
-from actcd.core.mvcc.record import POINTER_TAG, untagged
+from actcd.core.mvcc.key_encoding import RECORDS, after, place_of_key
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.testing.history.revisions import Failure
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from actcd.core.mvcc.backend import Reader
+    from actcd.core.mvcc.store import Store
     from tests.sim.store import Changes
 
-Newest = tuple[int, int, bytes | None]
-"""Main and sub revision of a key's last change, and its KeyValue; None after a deletion."""
 
-NEVER: Newest = (0, 0, None)
+class Version(NamedTuple):
+    """The contents of a record."""
+
+    main: int
+    place: int
+    kv: KeyValue
+
+    @property
+    def is_live(self) -> bool:
+        return not self.place & 1
+
+
+NEVER = Version(0, 1, KeyValue())
+LATEST = 1 << 62
 
 
 class StoreModel:
-    """The latest record of each key of one store."""
+    """The records of each key of one store.  They are learned in order, and kept after a compaction."""
 
     def __init__(self, name: str, reader: Reader) -> None:
-        """Load the records of *reader*, and check everything derived from them.  Raises Failure."""
         self._name = name
-        self._newest: dict[bytes, Newest] = {}
-        histories: dict[bytes, bytes] = {}
-        for at, kv in reader.scan(RECORDS, after(RECORDS)):
-            histories[self._learn(at, kv)] = TOMBSTONE if record_revision(at)[2] else b""
-        for key, (main, sub, kv) in self._newest.items():
-            if kv is not None:  # its history is in the live row
-                del histories[history_key(key, main, sub)]
-        self._expect("histories", dict(reader.scan(HISTORY, after(HISTORY))), histories)
-        live = {key: kv for key, (_, _, kv) in self._newest.items() if kv is not None}
-        found = {at[1:]: resolved(record, reader) for at, record in reader.scan(CURRENT, after(CURRENT))}
-        self._expect("live keys", found, live)
-        attached = {
-            attached_key(lease, key): b"" for key, kv in live.items() if (lease := KeyValue.FromString(kv).lease)
-        }
-        self._expect("attachments to leases", dict(reader.scan(ATTACHED, after(ATTACHED))), attached)
+        self._versions: dict[bytes, list[Version]] = {}
+        self._last = NEVER
+        self._unchecked: list[tuple[bytes, int]] = []
+        """The key and the position of each version that has not been compared with the index."""
+        self._checked: Store | None = None
+        self._learn(reader.scan(RECORDS, after(RECORDS)))
 
-    def wrote(self, changes: Changes, reader: Reader) -> None:
-        """Check the keys in *changes*, which *reader* already contains.  Raises Failure."""
-        touched: dict[bytes, set[int]] = {}
-        """Keys, with the leases to which they may be or have been attached."""
-        replaced: dict[bytes, bytes] = {}
-        """The history rows of replaced versions and of tombstones, by the key of their record."""
-        for at, value in changes:
-            space = at[:1]
-            if space == RECORDS and value is not None:
-                key = KeyValue.FromString(value).key
-                touched.setdefault(key, set()).add(self._lease_of(key))
-                main, sub, kv = self._newest.get(key, NEVER)
-                if kv is not None:
-                    replaced[record_key(main, sub)] = history_key(key, main, sub)
-                own = self._learn(at, value)
-                if record_revision(at)[2]:
-                    replaced[at] = own
-            elif space == CURRENT:
-                touched.setdefault(at[1:], set())
-            elif space == ATTACHED:
-                lease, key = attached_parts(at)
-                touched.setdefault(key, set()).add(lease)
-        for at, row in replaced.items():
-            if reader.get(at) is not None and reader.get(row) is None:
-                raise Failure(f"{self._name} has no history of its change at {record_revision(at)[:2]}")
-        for key, leases in touched.items():
-            _, _, kv = self._newest.get(key, NEVER)
-            record = reader.get(CURRENT + key)
-            found = None if record is None else resolved(record, reader)
-            if found != kv:
-                raise Failure(f"{self._name} has the live key {key!r} as {found!r}, but its records contain {kv!r}")
-            own = self._lease_of(key)
-            attached = {lease for lease in leases | {own} if reader.get(attached_key(lease, key)) is not None}
-            if attached != {own} - {0}:
-                raise Failure(
-                    f"{self._name} has {key!r} attached to the leases {attached}, but its records contain {own}"
-                )
+    def wrote(self, changes: Changes, store: Store) -> None:
+        """Check the keys in *changes*, and those with staged changes; all keys of a new *store*.  Raises Failure."""
+        self._learn((at, kv) for at, kv in changes if at[:1] == RECORDS and kv is not None)
+        if store is self._checked:
+            self._check_changes(store)
+        else:
+            self.check_all(store)
 
-    def _lease_of(self, key: bytes) -> int:
-        _, _, kv = self._newest.get(key, NEVER)
-        lease: int = KeyValue.FromString(kv).lease if kv else 0
-        return lease
+    def check_all(self, store: Store) -> None:
+        """Check the whole index of *store*.  Raises Failure."""
+        self._checked = store
+        self._unchecked = [(key, at) for key, versions in self._versions.items() for at in range(len(versions))]
+        self._check_changes(store)
+        index, found = store.key_index, set()
+        cursor = index.locate(b"")
+        while cursor.reach_key():
+            if not index.change_at(cursor, LATEST)[1] & 1:
+                found.add(cursor.key)
+            cursor.slot += 1
+        live = {key: versions[-1].kv for key, versions in self._versions.items() if versions[-1].is_live}
+        self._expect("live keys", found, live.keys())
+        self._expect("numbers of live keys", {index.live_count}, {len(live)})
+        attached = {(kv.lease, key) for key, kv in live.items() if kv.lease}
+        self._expect("attachments to leases", set(store.attached_keys()), attached)
 
-    def _learn(self, at: bytes, kv: bytes) -> bytes:
-        """Add a record; return the key of its history."""
-        main, sub, tombstone = record_revision(at)
-        key = KeyValue.FromString(kv).key
-        self._newest[key] = max(self._newest.get(key, NEVER), (main, sub, None if tombstone else kv))
-        return history_key(key, main, sub)
+    def _check_changes(self, store: Store) -> None:
+        for parts in store.staging.record_parts(self._last.main, LATEST):  # the index has staged changes, too
+            self._learn((RECORDS + at, kv) for at, kv in zip(parts[::2], parts[1::2], strict=True))
+        unchecked, self._unchecked = self._unchecked, []
+        for key in dict(unchecked):
+            self._check_version(store, key, LATEST, self._versions[key][-1], "live keys")
+        for key, at in unchecked:
+            versions = self._versions[key]
+            before, main = versions[at - 1] if at else NEVER, versions[at].main
+            if before.main < main > store.compact_revision:
+                for revision in (max(before.main, store.compact_revision), main - 1):
+                    self._check_version(store, key, revision, before, "histories")
 
-    def _expect(self, what: str, found: dict[bytes, bytes], expected: dict[bytes, bytes]) -> None:
+    def _check_version(self, store: Store, key: bytes, revision: int, version: Version, what: str) -> None:
+        index, kv = store.key_index, version.kv
+        main, place = index.find(key, revision)
+        found = set() if place & 1 else {(key, main, place)}
+        self._expect(what, found, {(key, version.main, version.place)} if version.is_live else set())
+        if version.is_live:
+            create_revision, number, lease = index.numbers_at(index.locate(key), revision)
+            if number or revision == LATEST:
+                self._expect(what, {(key, create_revision, number)}, {(key, kv.create_revision, kv.version)})
+                self._expect("attachments to leases", {(lease, key)}, {(kv.lease, key)})
+
+    def _learn(self, records: Iterable[tuple[bytes, bytes]]) -> None:
+        for at, kv in records:
+            if (name := place_of_key(at)) > self._last[:2]:
+                self._last = Version(*name, KeyValue.FromString(kv))
+                versions = self._versions.setdefault(self._last.kv.key, [])
+                self._unchecked.append((self._last.kv.key, len(versions)))
+                versions.append(self._last)
+
+    def _expect(self, what: str, found, expected) -> None:
         if found != expected:
-            missing, needless = sorted(expected.keys() - found.keys()), sorted(found.keys() - expected.keys())
+            missing, needless = sorted(expected - found), sorted(found - expected)
             raise Failure(f"the {what} of {self._name} do not match its records: {missing=}, {needless=}")
-
-
-def resolved(record: bytes, reader: Reader) -> bytes:
-    """Return the KeyValue that a live record contains or refers to."""
-    if record.startswith(POINTER_TAG):
-        return reader.get(record[len(POINTER_TAG) :]) or b""
-    return untagged(record)

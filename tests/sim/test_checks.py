@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from actcd.core.mvcc.key_encoding import CURRENT, HISTORY, Bucket, attached_key, history_key, record_key
-from actcd.core.mvcc.record import POINTER_TAG, tagged
+from actcd.core.mvcc.index.key_index import row_of
+from actcd.core.mvcc.index.row_block import LEASE, LINK, MAIN, NO_LINK, PLACE, VERSION
+from actcd.core.mvcc.key_encoding import Bucket, record_key
+from actcd.core.mvcc.store import Store
 from actcd.core.types import Index
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.rpc_pb2 import PutResponse, RangeResponse, ResponseHeader
@@ -58,19 +60,24 @@ def make_backend(fuse: CrashCountdown | None = None) -> SimBackend:
     return SimBackend(fuse or CrashCountdown(), lambda: None, lambda: None)
 
 
-def watched_backend(name: str, checks: Checks) -> SimBackend:
+def watched_store(name: str, checks: Checks) -> Store:
     """Return an empty store with the checks of *checks*."""
     backend = make_backend()
-    watcher = checks.store_of(name, backend)
+    store = Store.open(backend)
+    watcher = checks.store_of(name, backend, lambda: store)
     watcher.whole()
     backend.watcher = watcher
-    return backend
+    return store
 
 
-def put_of(key: bytes, value: bytes, revision: int) -> dict[bytes, bytes | None]:
-    """Return everything that a store writes for the first put of a key."""
-    at = record_key(revision, 0)
-    return {at: kv(key, value, revision), CURRENT + key: POINTER_TAG + at}
+def watched_backend(name: str, checks: Checks) -> SimBackend:
+    return watched_store(name, checks).backend
+
+
+def put(store: Store, key: bytes, value: bytes) -> None:
+    transaction = store.transaction()
+    transaction.put(key, value)
+    transaction.end()
 
 
 def schedule() -> Schedule:
@@ -139,7 +146,7 @@ def test_detects_a_wrong_snapshot() -> None:
     replaced = make_backend()
     replaced.write([index, (Bucket.AUTH_ROLES.prefix + b"role", b"x")])
     with pytest.raises(Failure, match="m2 has other contents at index 7"):
-        checks.store_of("m2", replaced).whole()
+        checks.store_of("m2", replaced, lambda: Store.open(replaced)).replaced()
 
 
 def test_detects_a_record_that_differs() -> None:
@@ -151,42 +158,67 @@ def test_detects_a_record_that_differs() -> None:
         watched_backend("m2", checks).batch().put(record_key(2, 0), kv(b"k", b"2", 2))
 
 
-LEASE = 7
+def test_detects_live_keys_that_differ_at_an_applied_index() -> None:
+    """A store may lack a record that has been replaced, but not that of a live key."""
+    checks = Checks(Model(), Leases(schedule(), 1.0))
+    stores = [watched_store(name, checks) for name in ("m1", "m2", "m3")]
+    for store in stores:
+        put(store, b"k", b"1")
+        put(store, b"k", b"2")
+        store.advance(7, 1)
+    stores[1].staging.remove_record(2, 0)
+    stores[2].staging.remove_record(3, 0)
+    stores[0].flush()
+    stores[1].flush()
+    with pytest.raises(Failure, match="m3 has other contents at index 7"):
+        stores[2].flush()
 
 
-@pytest.mark.parametrize(
-    ("broken", "fault"),
+WRONG_ROWS = pytest.mark.parametrize(
+    ("column", "number", "fault"),
     [
-        ({CURRENT + b"k": None}, "live keys"),
-        ({CURRENT + b"k": tagged(kv(b"k", b"old", 2))}, "live keys"),
-        ({CURRENT + b"other": tagged(kv(b"other", b"1", 2))}, "live keys"),
-        ({history_key(b"k", 2, 0): b""}, "histories"),
-        ({attached_key(LEASE, b"k"): b""}, "attachments"),
+        (PLACE, 1, "live keys"),
+        (MAIN, 2, "live keys"),
+        (VERSION, 1, "live keys"),
+        (LINK, NO_LINK, "histories"),
+        (LEASE, 7, "attachments"),
     ],
-    ids=[
-        "missing",
-        "an old one",
-        "needless",
-        "a history of the live version",
-        "attached to a lease of which the record knows nothing",
-    ],
+    ids=["missing", "an old one", "a wrong version", "no history", "a lease that the record lacks"],
 )
-def test_detects_derived_data_that_does_not_match_the_records(broken: dict[bytes, bytes | None], fault: str) -> None:
-    """Clients read live keys, while members compare only records, so only clients would notice missing live keys."""
-    backend = make_backend()
-    backend.write({**put_of(b"k", b"1", 2), **broken}.items())
+
+
+@WRONG_ROWS
+def test_detects_an_index_that_does_not_match_the_records(column: int, number: int, fault: str) -> None:
+    """Clients read the index, while members compare only records, so only clients would notice a wrong index."""
+    store = Store.open(make_backend())
+    put(store, b"k", b"1")
+    put(store, b"k", b"2")
+    store.flush()
+    StoreModel("m1", store.backend).check_all(store)
+    rows, row = row_of(store.key_index.locate(b"k"))
+    rows[row + column] = number
     with pytest.raises(Failure, match=fault):
-        StoreModel("m1", backend)
+        StoreModel("m1", store.backend).check_all(store)
 
 
-@pytest.mark.parametrize("without", [CURRENT, HISTORY])
-def test_detects_an_incomplete_write_immediately(without: bytes) -> None:
+def test_detects_a_key_without_a_record() -> None:
+    store = Store.open(make_backend())
+    store.key_index.add(store.key_index.locate(b"other"), b"other", 2, 0, (2, 1, 0), 0)
+    with pytest.raises(Failure, match="live keys"):
+        StoreModel("m1", store.backend).check_all(store)
+
+
+@WRONG_ROWS
+def test_detects_a_wrong_change_of_the_index_immediately(column: int, number: int, fault: str) -> None:
     """Each write is checked immediately, so that the trace ends at the fault."""
-    backend = watched_backend("m1", Checks(Model(), Leases(schedule(), 1.0)))
-    backend.write(put_of(b"k", b"1", 2).items())
-    changes = {**put_of(b"k", b"2", 3), history_key(b"k", 2, 0): b""}
-    with pytest.raises(Failure, match="m1 "):
-        backend.write([item for item in changes.items() if not item[0].startswith(without)])
+    store = watched_store("m1", Checks(Model(), Leases(schedule(), 1.0), allow_fork=True))
+    put(store, b"k", b"1")
+    store.flush()
+    put(store, b"k", b"2")
+    rows, row = row_of(store.key_index.locate(b"k"))
+    rows[row + column] = number
+    with pytest.raises(Failure, match=fault):
+        store.flush()
 
 
 def test_a_crashing_process_makes_no_further_changes() -> None:

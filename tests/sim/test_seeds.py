@@ -14,6 +14,7 @@ import pytest
 from actcd.actors.apply.actor import ApplyActor
 from actcd.actors.apply.store_writer import StoreWriter
 from actcd.actors.serve.long_reads import _Read
+from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.write_buffer import WriteBuffer
 from tests.sim.cluster import run
 from tests.sim.mutants import PLANTS
@@ -29,18 +30,18 @@ PLANTED_SEEDS_MAX = 50
 yet that another one was elected."""
 CAUGHT_BY = {
     "acknowledge-before-sync": 1,
-    "cache-is-durable": 3,
-    "checkpoint-before-commit": 10,
-    "entries-behind-snapshot": 4,
-    "hang-at-second-snapshot": 6,
-    "header-of-the-newest": 5,
+    "cache-is-durable": 9,
+    "checkpoint-before-commit": 8,
+    "entries-behind-snapshot": 8,
+    "hang-at-second-snapshot": 8,
+    "header-of-the-newest": 3,
+    "index-named-early": 13,
     "keep-received-snapshots": 6,
     "leave-members-unsynced": 6,
-    "live-keys-last": 29,
     "overtake-checkpoints": 2,
-    "read-without-quorum": 1,
+    "read-without-quorum": 4,
     "renew-revoked-leases": 4,
-    "revive-deleted-keys": 5,
+    "revive-deleted-keys": 2,
 }
 """The seed that is tried first, for bugs that not every seed detects.  Changes of the code change the effect of a seed;
 the test then warns with the new one."""
@@ -60,10 +61,11 @@ def test_the_guarantees_hold(seed: int) -> None:
 
 @pytest.mark.long
 def test_most_seeds_reach_long_work(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Reads pause, entries pause, and deletions are divided, although the simulated clients use few keys."""
+    """Reads and entries pause, deletions are large, and saved indexes are loaded, although clients use few keys."""
     assert sum(from_seed(seed).rows_per_step > 0 for seed in range(100)) > 70
     reached = Counter()
-    for owner, name in ((_Read, "pause"), (ApplyActor, "_pause_within_entry"), (WriteBuffer, "divide")):
+    pauses = (_Read, "pause"), (ApplyActor, "_pause_within_entry")
+    for owner, name in (*pauses, (WriteBuffer, "put_tombstones"), (MemoryBackend, "load_index")):
 
         def counted(*args, name=name, method=getattr(owner, name), **kwargs):  # noqa: B008
             reached[name] += 1
@@ -71,7 +73,7 @@ def test_most_seeds_reach_long_work(monkeypatch: pytest.MonkeyPatch) -> None:
 
         monkeypatch.setattr(owner, name, counted)
     assert not run(next(seed for seed in SEEDS if from_seed(seed).rows_per_step == 1)).failure
-    assert len(reached) == 3, reached
+    assert len(reached) == 4, reached
 
 
 @pytest.mark.long

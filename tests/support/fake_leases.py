@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from actcd.core.mvcc.view import covers
-
 
 class FakeLeases:
     """A lease store that checks each attachment."""
@@ -20,6 +18,3 @@ class FakeLeases:
 
     def detach(self, lease_id: int, key: bytes, /) -> None:
         self.attached.remove((lease_id, key))
-
-    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
-        return any(covers(key, range_end, each) for _, each in self.attached)

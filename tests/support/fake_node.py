@@ -90,7 +90,6 @@ class FakeNode(EtcdServer, Writes, Reads, Queries):
         self.headers = ResponseHeaders(CLUSTER, MEMBER)
         self.limits = ApiLimits(**limits)
         self.store = Store.open(MemoryBackend())
-        self.store.build_key_index_step(1000)
         self.store.flush()
         self.view = self.store.view()
         self.status = MemberStatus(SERVER_VERSION)

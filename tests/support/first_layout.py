@@ -2,34 +2,23 @@
 
 from contextlib import closing
 
-from actcd.core.mvcc.key_encoding import (
-    APPLIED_INDEX,
-    CURRENT,
-    DEAD,
-    RECORDS,
-    TOMBSTONE,
-    Bucket,
-    after,
-    history_key,
-    record_key,
-)
-from actcd.core.mvcc.record import encode_key_only, encode_kv, tagged
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, TOMBSTONE, Bucket, after, record_key
+from actcd.core.mvcc.record import decode_kv, encode_key_only, encode_kv, tagged
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.mvcc.upkeep.rebuild import needs_rebuild, rebuild_in_place
 from actcd.core.steps import finish
-from actcd.core.wire.varint import varint
 from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.records.manifest import GARBAGE_END, MANIFEST
+from actcd.storage.records.manifest import MANIFEST, MANIFEST_END, REMOVED
 from actcd.storage.schema import VERSION_KEY
+from tests.support.second_layout import LIVE, MARKS, history_key, to_second_layout
 
 
 def version(key, revision, *, live, number=1):
     """Return the rows of one version in the first layout."""
-    kv = encode_kv(key, varint(revision), varint(revision), number, b"value", 0)
+    kv = encode_kv(key, revision - number + 1, revision, number, b"value", 0)
     rows = {record_key(revision, 0): kv, history_key(key, revision, 0): b""}
-    return {**rows, CURRENT + key: tagged(kv)} if live else rows
+    return {**rows, LIVE + key: tagged(kv)} if live else rows
 
 
 def tombstone(key, revision):
@@ -49,45 +38,46 @@ NEWER = version(b"d", 8, live=True)
 """The mixed store has this version in its record log."""
 
 
-def records_in(rows):
-    return {at: kv for at, kv in rows.items() if at.startswith(RECORDS)}
+def contents_in(rows):
+    """Return the records and the items of buckets."""
+    return {at: value for at, value in rows.items() if at.startswith(RECORDS) or at[:1].isupper()}
 
 
 def write_first_layout(folder, rows=INTACT):
-    """Return the records of the new store."""
+    """Return the contents of the new store."""
     with plyvel.DB(str(folder), create_if_missing=True) as database:
         for at, value in ({VERSION_KEY: b"1"} | rows).items():
             database.put(at, value, sync=True)
-    return records_in(rows)
+    return contents_in(rows)
 
 
 def write_mixed(folder, rows=INTACT):
-    """Return the records of the new store."""
+    """Return the contents of the new store."""
     with closing(open_leveldb(folder)) as backend:
-        backend.write(records_in(NEWER).items())
-        backend.write([(CURRENT + b"d", backend.live_row(record_key(8, 0)))], sync=True)
-    return write_first_layout(folder, rows | {VERSION_KEY: b"2"}) | records_in(NEWER)
+        backend.write(contents_in(NEWER).items())
+    to_second_layout(folder)
+    return write_first_layout(folder, rows | {VERSION_KEY: b"2"}) | contents_in(NEWER)
 
 
 def move_records_to_rows(folder):
     """Turn a store into a mixed one whose record log is empty."""
-    with closing(open_leveldb(folder)) as backend:
-        records = list(backend.scan(RECORDS, after(RECORDS)))
-        obsolete = [*backend.scan_keys(MANIFEST, GARBAGE_END), *backend.scan_keys(DEAD, after(DEAD))]
+    contents = to_second_layout(folder)
     with plyvel.DB(str(folder)) as database, database.write_batch(sync=True) as batch:
-        for key in obsolete:
+        for key, _ in [*database.iterator(prefix=b"0record"), *database.iterator(prefix=MARKS)]:
             batch.delete(key)
-        for at, kv in records:
-            batch.put(at, kv)
+        for at, value in contents.items():
+            batch.put(at, value)
 
 
-def expect_converted(folder, records):
-    """Open the store as a start does, and check that it has the current layout and exactly these *records*."""
+def expect_converted(folder, contents):
+    """Open the store as a start does, and check that it has the current layout, and serves exactly these *contents*."""
+    latest = {decode_kv(kv).key: (at, kv) for at, kv in sorted(contents.items()) if at.startswith(RECORDS)}
+    live = [tagged(kv) for _, (at, kv) in sorted(latest.items()) if not at[18:]]
     with closing(open_leveldb(folder, durable=False)) as backend:
-        if needs_rebuild(backend):
-            rebuild_in_place(backend)
-        assert finish(check_integrity_steps(Store.open(backend).view())) == ""
-        assert dict(backend.scan(RECORDS, after(RECORDS))) == records
-        assert {key: backend.get(key) for key in OTHER_ROWS} == OTHER_ROWS
-        assert (backend.get(VERSION_KEY), list(backend.scan_rows(RECORDS, after(RECORDS)))) == (b"2", [])
+        view = Store.open(backend).view()
+        assert (view.range(b"\0", b"\0"), finish(check_integrity_steps(view))) == (live, "")
+        rows = [*backend.scan_rows(b"", b"\xff"), *backend.scan(RECORDS, after(RECORDS))]
+        others = [row for row in rows if not (MANIFEST <= row[0] < MANIFEST_END or row[0].startswith(REMOVED))]
+        assert others == sorted((contents | {VERSION_KEY: b"3"}).items())
+        assert not list(backend.scan_rows(RECORDS, after(RECORDS)))
         assert len(list(backend.log.folder.glob("*.records"))) == len(backend.log.segments)

@@ -28,16 +28,21 @@ def random_txn(random, keys):
     return pb.TxnRequest(success=[pb.RequestOp(request_delete_range=deletion)])
 
 
-def counted(records, prefix=b"", depth=0):
-    """Return the usage of *prefix* and of all prefixes below it, by name, given the items of etcd's bucket "key"."""
+def counted(records, prefix=b"", depth=0, compact_revision=-1):
+    """Return the usage of *prefix* and of all prefixes below it, by name, given the items of etcd's bucket "key".
+
+    Versions that have ended at or before *compact_revision* do not count.
+    """
     live, stored = {}, defaultdict(int)
     for revision, kv in records:
         key = KeyValue.FromString(kv).key
         if kv and key.startswith(prefix):
-            stored[key] += len(kv)
             live[key] = 0 if len(revision) > 17 else len(kv)
+            stored[key] = live[key] if int.from_bytes(revision[:8]) <= compact_revision else stored[key] + len(kv)
     found = {prefix: Usage(prefix, 0, 0, 0, 0)}
     for key, size in live.items():
+        if not stored[key]:
+            continue
         names = [prefix]
         while len(names) <= depth and b"/" in key[len(names[-1]) + 1 :]:
             names.append(key[: key.index(b"/", len(names[-1]) + 1) + 1])

@@ -42,21 +42,9 @@ TOPICS: Final = (
         "actcd starts Python twice, and converts the snapshot to its own files. The command alone is further behind.",
         quoted="first start",
     ),
-    Topic(
-        "^count of",
-        "counts at old revisions",
-        "The first read at a revision undoes all creations and deletions since then, in a copy of the index.",
-    ),
-    Topic(
-        "^keys_only",
-        "uncached lists of keys with large values",
-        "etcd answers from its index. actcd reads and verifies each record once, and caches it for later lists.",
-    ),
-    Topic(
-        "from before half",
-        "whole lists from before many updates",
-        "For each updated key, actcd follows the versions back to that revision in Python.",
-    ),
+    Topic("^count of", "counts at old revisions"),
+    Topic("^keys_only", "lists of keys with large values"),
+    Topic("from before half", "whole lists from before many updates"),
     Topic(
         "a connection with",
         "the processor time of TLS handshakes",
@@ -72,18 +60,10 @@ TOPICS: Final = (
         "the processor time of health probes",
         "Each opens a connection, whose fixed costs are higher in Python.",
     ),
-    Topic(
-        "delete all|revoke",
-        "deleting many keys at once",
-        "For each key, actcd builds a tombstone and three rows of its indexes in Python. Other writes wait meanwhile.",
-    ),
-    Topic(
-        "overwrite all",
-        "bulk overwrites",
-        "Each put reads the key's previous version, and adds it to an index on disk.",
-    ),
+    Topic("delete all|revoke", "deleting many keys at once"),
+    Topic("overwrite all", "bulk overwrites"),
     Topic("with a lock each", "uncontended locks", "Each takes a transaction with a sorted range, and a deletion."),
-    Topic("compaction", "compaction", "Each removed version changes two rows of the indexes on disk."),
+    Topic("compaction", "compaction"),
     Topic(
         "on one lock",
         "one contended lock",

@@ -20,7 +20,7 @@ from actcd.archive.moments import show_moment
 from actcd.archive.reading.copies import Copies
 from actcd.archive.reading.points import auth_mark
 from actcd.archive.reading.state import ALARM, KEY, Size, State, measure
-from actcd.core.mvcc.upkeep.rebuild import batches
+from actcd.core.mvcc.backend import batches
 from actcd.core.progress import ReportProgress, counted
 from actcd.files.streams import new_file
 from actcd.proto.rpc_pb2 import CORRUPT, AlarmMember

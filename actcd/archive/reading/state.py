@@ -12,7 +12,7 @@ from struct import Struct
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core.apply.stored_lease import without_checkpoint
-from actcd.core.mvcc.record import key_of, succession
+from actcd.core.mvcc.record import key_of, numbers_of
 from actcd.core.mvcc.upkeep.compaction import NEVER
 from actcd.core.mvcc.upkeep.hashing import HashKv
 from actcd.core.progress import ReportProgress, counted, ignore_progress
@@ -172,7 +172,7 @@ class State:
         unknown = self.unknown_leases
         for row in rows:
             key = key_of(row.kv)
-            lease = succession(row.kv, key)[2] if row.kv and not row.tombstone else 0
+            lease = numbers_of(row.kv)[2] if row.kv and not row.tombstone else 0
             if lease and lease not in leases:
                 unknown[key] = lease
             elif unknown:
@@ -246,7 +246,7 @@ def _lives(row: Row, last: dict[bytes, int], kept_at: int) -> bool:
 
 def _may_replace(row: Row) -> bool:
     """Return whether a put may have replaced an earlier one. etcd marks a raised revision by a put without content."""
-    return not row.kv or succession(row.kv, key_of(row.kv))[1] > 1
+    return not row.kv or numbers_of(row.kv)[1] > 1
 
 
 def _main(mark: bytes | None) -> int:

@@ -1,7 +1,8 @@
 """The versions of a snapshot in the order of their keys.
 
 A snapshot has them in the order of revisions. Runs of limited size are sorted and written to a temporary file, and then
-merged, so memory does not grow with the number of keys.
+merged, so memory does not grow with the number of keys. As in a running member, versions that ended at or before the
+compact revision do not count.
 """
 
 from __future__ import annotations
@@ -9,8 +10,10 @@ from __future__ import annotations
 import marshal
 from typing import TYPE_CHECKING, Final
 
+from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.record import key_of
 from actcd.core.mvcc.record_parts import is_tombstone
+from actcd.core.mvcc.upkeep.compaction import FINISHED, SCHEDULED
 from actcd.core.usage.disk_usage import KEY_OF, merged
 from actcd.files.checksums import ScratchFile
 from actcd.storage.bbolt.export import KEY_BUCKET
@@ -27,6 +30,7 @@ if TYPE_CHECKING:
 RUN_BYTES_MAX = 32 << 20
 _VERSION_BYTES: Final = 150
 """Memory of a version without its key."""
+_META: Final = Bucket.META.bucket_name.encode()
 _PIECES_PER_RUN: Final = 256
 
 
@@ -51,6 +55,9 @@ def _runs(path: Path, prefix: bytes, progress: ReportProgress) -> Iterator[list[
     with BoltFile(path, progress=progress) as file:
         if KEY_BUCKET not in file.buckets:
             raise NotAStore(f"{path} is a bbolt file, but no store of etcd")
+        meta = dict(file.items(_META)) if _META in file.buckets else {}
+        finished, scheduled = (meta.get(mark[1:], b"")[:8] for mark in (FINISHED, SCHEDULED))
+        compacted = max(finished, scheduled)
         run: list[Version] = []
         run_bytes = 0
         for revision, kv, at in file.located_items(KEY_BUCKET):
@@ -62,7 +69,12 @@ def _runs(path: Path, prefix: bytes, progress: ReportProgress) -> Iterator[list[
             except IndexError:
                 raise NotAStore(f"{path} contains an invalid record at offset {at}") from None
             if not prefix or key.startswith(prefix):
-                run.append((key, -size_bytes if is_tombstone(revision) else size_bytes))
+                main = revision[:8]
+                if is_tombstone(revision):
+                    size_bytes = 0 if main <= compacted else -size_bytes
+                elif finished < main <= compacted:  # its predecessors may not be removed yet
+                    run.append((key, 0))
+                run.append((key, size_bytes))
                 run_bytes += len(key) + _VERSION_BYTES
                 if run_bytes >= RUN_BYTES_MAX:
                     yield run

@@ -30,9 +30,8 @@ below 2**62."""
 SCARCE_GROWTH_BYTES: Final = 24 << 20
 """When `excess_bytes` falls below this, the log segments that only `max-wals` keeps are deleted."""
 
-DELETION_BYTES_MAX: Final = 11 << 30
-"""The largest deletion_cost() on any disk. The tombstones are at most a third of it, and must fit into one record
-file, whose offsets have 32 bits."""
+DELETION_BYTES_MAX: Final = (4 << 30) - (64 << 20)
+"""The largest deletion_cost() on any disk. The tombstones must fit into one record file, whose offsets have 32 bits."""
 
 
 class DiskSpaceLimits(NamedTuple):

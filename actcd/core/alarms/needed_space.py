@@ -9,13 +9,10 @@ from __future__ import annotations
 
 from typing import Final
 
-COPIES_OF_A_DELETED_KEY: Final = 3
-"""A deletion adds a tombstone and two history rows, and frees the live row. Short keys share their bytes in these rows,
-but a key that fills a block of a table does not."""
-DELETION_OVERHEAD_BYTES: Final = 128
-"""For each key: the rest of its tombstone and rows, and the marks of the two records that a compaction removes."""
-EMPTYING_FACTOR_MAX: Final = 4
-"""Upper bound of emptying_bytes() as a multiple of the data, because a record has at least 32 bytes beside its key."""
+TOMBSTONE_OVERHEAD_BYTES: Final = 48
+"""The size of a tombstone in its file and in that file's index, without its key."""
+LEASE_END_BYTES: Final = 80
+"""The size of a lease's deletion in LevelDB's log and tables. Each key may have a lease of its own."""
 
 SNAPSHOT_FACTOR: Final = 1.55
 """A snapshot's size as a multiple of the data. Records of any one size leave at most a third of their pages empty.
@@ -27,9 +24,14 @@ MARGIN_BYTES: Final = 40_000_000
 """Covers RECEIVING_MARGIN_BYTES, and the space beyond the reserve at which puts are rejected."""
 
 
+def tombstones_bytes(keys_count: int, keys_bytes: int) -> int:
+    """Return by how much the files grow at most when these keys are deleted."""
+    return keys_bytes + TOMBSTONE_OVERHEAD_BYTES * keys_count
+
+
 def emptying_bytes(keys_count: int, keys_bytes: int) -> int:
-    """Return by how much the files grow at most until these keys are deleted and compacted."""
-    return COPIES_OF_A_DELETED_KEY * keys_bytes + DELETION_OVERHEAD_BYTES * keys_count
+    """Like tombstones_bytes(), with the end of their leases. The saved index is deleted when space is short."""
+    return tombstones_bytes(keys_count, keys_bytes) + LEASE_END_BYTES * keys_count
 
 
 def copying_bytes(snapshot_bytes: int, files_bytes: int = 0) -> int:

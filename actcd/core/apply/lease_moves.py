@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from librt.vecs import append, vec
+from mypy_extensions import i64
+
 from actcd.core import steps
 from actcd.core.types import LeaseId
 
@@ -17,10 +20,11 @@ class LeaseMoves:
 
     def __init__(self, leases: LeaseStore) -> None:
         self._leases = leases
-        self._moved: dict[int, list[bytes]] = {}
-        """The keys that each lease has gained or lost, as long as they are few enough to be undone in one step."""
-        self._before: dict[int, SortedKeys] = {}
-        """For each lease with too many changes to undo, the keys that it had before the entry."""
+        self._moved_leases = vec[i64]()
+        self._moved_keys: list[bytes] = []
+        """Each key that a lease has gained or lost. A list for each lease would take ten times the memory."""
+        self._copies: dict[int, SortedKeys] = {}
+        """The keys of large leases, whose later moves are not noted, because undoing them would take long."""
 
     def attach(self, lease_id: int, key: bytes, /) -> None:
         self._leases.attach(lease_id, key)
@@ -30,32 +34,29 @@ class LeaseMoves:
         self._leases.detach(lease_id, key)
         self._note(lease_id, key)
 
-    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
-        return self._leases.may_have_keys(key, range_end)
-
     def revoke(self, lease_id: LeaseId) -> SortedKeys:
         """Remove the lease, and return its keys. Raises LeaseNotFound."""
-        keys = self._before[lease_id] = self._leases.revoke(lease_id)
+        keys = self._copies[lease_id] = self._leases.revoke(lease_id)
         return keys
 
     def keys_before(self, lease_id: int) -> SortedKeys:
         """Return a copy of the keys that a lease had at the last call of forget()."""
-        if lease_id in self._before:
-            return self._before[lease_id].copy()
-        keys = self._leases.copy_keys(LeaseId(lease_id))
-        for key in self._moved.get(lease_id, []):
-            if not keys.add(key):
-                keys.remove(key)
+        copied = self._copies.get(lease_id)
+        keys = self._leases.copy_keys(LeaseId(lease_id)) if copied is None else copied.copy()
+        moved_leases, wanted = self._moved_leases, i64(lease_id)
+        for at in range(len(moved_leases)):
+            if moved_leases[at] == wanted and not keys.add(self._moved_keys[at]):
+                keys.remove(self._moved_keys[at])
         return keys
 
     def forget(self) -> None:
         """Forget the remembered changes. Call it at the end of each entry."""
-        if self._moved or self._before:
-            self._moved, self._before = {}, {}
+        if self._moved_keys or self._copies:
+            self._moved_leases, self._moved_keys, self._copies = vec[i64](), [], {}
 
     def _note(self, lease_id: int, key: bytes) -> None:
-        if lease_id not in self._before:
-            moved = self._moved.setdefault(lease_id, [])
-            moved.append(key)
-            if len(moved) >= steps.ROWS_PER_STEP:
-                self._before[lease_id] = self.keys_before(lease_id)
+        if lease_id not in self._copies:
+            self._moved_leases = append(self._moved_leases, lease_id)
+            self._moved_keys.append(key)
+            if len(self._moved_keys) >= steps.ROWS_PER_STEP and self._leases.has_many_keys(lease_id):
+                self._copies[lease_id] = self._leases.copy_keys(LeaseId(lease_id))

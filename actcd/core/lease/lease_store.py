@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Final
 
 from actcd.core.errors import LeaseExists, LeaseNotFound, LeaseTtlTooLarge
 from actcd.core.mvcc.index.sorted_keys import SortedKeys
-from actcd.core.mvcc.view import covers
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
@@ -27,8 +26,6 @@ TTL_S_MAX: Final = 9_000_000_000
 
 _LIST_KEYS_MAX: Final = 16
 """Maximum number of a lease's keys in a list, which is searched one by one."""
-_SEARCHED_LEASES_MAX: Final = 1024
-"""Maximum number of leases that are searched for the keys of a range, which takes about a step."""
 
 
 def minimum_ttl_s(*, election_ticks: int, tick_ms: int) -> int:
@@ -126,6 +123,10 @@ class LeaseStore:
             copied.extend(self.keys(lease_id))
         return copied
 
+    def has_many_keys(self, lease_id: int) -> bool:
+        """Return whether the lease has had more keys than a short list holds."""
+        return isinstance(self._keys.get(lease_id), SortedKeys)
+
     def all_keys(self) -> Iterator[bytes]:
         """Return the keys that are now attached to any lease, unsorted. Later changes do not affect them."""
         listed: list[bytes] = []
@@ -145,13 +146,6 @@ class LeaseStore:
         if isinstance(attached, SortedKeys):
             return attached.first_from(start)
         return None if attached is None else min([key for key in self.keys(lease_id) if key >= start], default=None)
-
-    def may_have_keys(self, key: bytes, range_end: bytes) -> bool:
-        """Return False only if no key of [key, range_end) is attached to a lease."""
-        if not self._complete or len(self._ttl_s) > _SEARCHED_LEASES_MAX:
-            return True
-        firsts = [self.first_key(lease_id, key) for lease_id in self._ttl_s]
-        return any(first is not None and covers(key, range_end, first) for first in firsts)
 
     def attach(self, lease_id: int, key: bytes) -> None:
         """Attach *key* to the lease; it may be attached already. Raises LeaseNotFound."""

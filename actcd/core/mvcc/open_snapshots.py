@@ -50,10 +50,6 @@ class OpenSnapshots:
         """Whether all open snapshots are newer than the one with this number. Thread-safe."""
         return all(other > number for other in self._open.copy())
 
-    def any_between(self, after: int, last: int) -> bool:
-        """Whether a snapshot with a number above *after* and up to *last* is open."""
-        return any(after < number <= last for number in self._open.copy())
-
     @property
     def count(self) -> int:
         """The number of open snapshots."""

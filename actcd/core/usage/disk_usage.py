@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 Version = tuple[bytes, int]
-"""A key, and the size of one of its versions: negative for a tombstone, 0 for a version that does not count."""
+"""A key, and the size of one of its versions: negative for a tombstone. With 0, its earlier ones do not count."""
 
 NAME_BYTES_MAX: Final = 1024
 """Prefixes end within this many bytes, and the names of keys are cut there."""
@@ -133,14 +133,13 @@ class UsageCounter:
         """The live keys so far."""
 
     def add(self, versions: list[Version]) -> None:
-        """Count the next *versions*. Those of one key are in the order of their revisions."""
+        """Count the next *versions*. The latest one of a key is its last."""
         for key, size_bytes in versions:
-            if size_bytes:
-                if key != self._key:
-                    self._end_key()
-                    self._key = key
-                self._key_bytes += abs(size_bytes)
-                self._last_bytes = size_bytes
+            if key != self._key:
+                self._end_key()
+                self._key = key
+            self._key_bytes = self._key_bytes + abs(size_bytes) if size_bytes else 0
+            self._last_bytes = size_bytes
 
     def result(self) -> DiskUsage:
         self._end_key()

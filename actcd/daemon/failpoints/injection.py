@@ -17,6 +17,7 @@ from actcd.actors.messages.wal import Append, ObserveStalls, SaveSnapshot
 from actcd.actors.raft.actor import RaftActor
 from actcd.actors.wal.actor import WalActor
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS
+from actcd.core.mvcc.record_parts import keys_of
 from actcd.core.mvcc.upkeep.compaction import FINISHED, SCHEDULED
 from actcd.core.progress import ReportProgress, ignore_progress
 from actcd.core.raft.messages import EntryType, MessageType
@@ -24,6 +25,9 @@ from actcd.core.raft.messages import EntryType, MessageType
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
+
+    from librt.vecs import vec
+    from mypy_extensions import i64
 
     from actcd.actors.runtime.actor import Dispatcher, NodeActor
     from actcd.actors.runtime.address import Address
@@ -212,6 +216,10 @@ class FailpointBatch(ObjectProxy):
     def put(self, key: bytes, value: bytes) -> None:
         self._changes.append((key, value))
         self._inner.put(key, value)
+
+    def remove_records(self, changes: vec[i64]) -> None:
+        self._changes += [(key, None) for key in keys_of(changes)]
+        self._inner.remove_records(changes)
 
     def delete(self, key: bytes) -> None:
         self._changes.append((key, None))

@@ -6,20 +6,21 @@ from typing import Final
 
 SIZE_BYTES_MAX: Final = 8 << 20
 _OVERHEAD_BYTES: Final = 150
-"""Memory for a record's row, its object and its place in the dictionary."""
+"""Memory for a record's name, its object and its place in the dictionary."""
 
 
 class RecordCache:
     """Records never change, so all readers of a log share the cache, on any threads. It is emptied when it is full."""
 
-    __slots__ = ("_size_bytes", "by_row")
+    __slots__ = ("_size_bytes", "by_name")
 
     def __init__(self) -> None:
-        self.by_row: dict[bytes, bytes] = {}
+        self.by_name: dict[int, bytes] = {}
+        """By the number of the file, shifted left by 32, plus the position of the frame."""
         self._size_bytes = 0
 
-    def add(self, row: bytes, record: bytes) -> None:
-        self.by_row[row] = record
+    def add(self, name: int, record: bytes) -> None:
+        self.by_name[name] = record
         self._size_bytes += len(record) + _OVERHEAD_BYTES
         if self._size_bytes > SIZE_BYTES_MAX:
-            self.by_row, self._size_bytes = {}, 0
+            self.by_name, self._size_bytes = {}, 0

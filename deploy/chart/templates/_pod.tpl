@@ -29,7 +29,7 @@ spec:
   {{- end }}
   containers:
   - name: actcd
-    image: {{ required "set image to an image built from actcd's Containerfile, such as registry.example.org/actcd:0.10.0" .Values.image | quote }}
+    image: {{ required "set image to an image built from actcd's Containerfile, such as registry.example.org/actcd:0.11.0" .Values.image | quote }}
     imagePullPolicy: {{ .Values.imagePullPolicy }}
     command: [actcd]
     env:

@@ -59,9 +59,6 @@ class GrantedLeases:
     def detach(self, lease_id: int, key: bytes, /) -> None:
         assert lease_id in self.granted
 
-    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
-        return bool(self.granted)
-
 
 class InProcess:
     """A store that answers requests like a server, with one entry for each flush. It is sometimes reopened."""
@@ -98,7 +95,6 @@ class InProcess:
         self.store.advance(self.store.applied_index + 1, 2)
         self.store.flush()
         self.store.compaction_step(2)
-        self.store.build_key_index_step(3)
         if self._source.random() < 0.02:
             self.close()
             self._open()

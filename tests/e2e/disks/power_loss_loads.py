@@ -10,32 +10,27 @@ from random import Random
 
 import actcd
 from actcd.cli.__main__ import main
+from actcd.core.mvcc import backend
+from actcd.core.mvcc.index.saving import SAVED_INDEX, encode_index
+from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.store import Store
-from actcd.core.mvcc.upkeep import rebuild
-from actcd.core.mvcc.upkeep.rebuild import rebuild_in_place
 from actcd.files import piecewise_delete
 from actcd.files.datasync import sync_path
 from actcd.net.ports import reserve_port
-from actcd.storage import (
-    first_layout,
-    leveldb,
-    leveldb_batch,
-    leveldb_batch_writer,
-    leveldb_opening,
-    leveldb_repair,
-    merge_plan,
-)
+from actcd.storage import leveldb, leveldb_batch_writer, leveldb_opening, leveldb_repair, merge_plan
 from actcd.storage.records import cleaning, log, segment
 from tests.support.first_layout import write_first_layout, write_mixed
+from tests.support.second_layout import SECOND_LAYOUTS
 from tests.support.traced_calls import promise
 
 ENTRIES_COUNT = 150
+OLD_STORES = {write.__name__: write for write in (write_first_layout, write_mixed, *SECOND_LAYOUTS)}
 DEFAULT_TIMEOUTS = {"heartbeat-interval": 100, "election-timeout": 1000}
 """A Node has shorter ones."""
 
 
 def changes_of(index):
-    """Return an entry's changes: long keys that fill LevelDB's log, and a unique key that reveals a lost batch."""
+    """Return an entry's changes: long keys, and a unique key that reveals a lost batch."""
     random = Random(index)
     changes = {b"%d" % random.randrange(20) * 800: random.choice((None, b"%d" % index * 99)) for _ in range(3)}
     return {**changes, b"once %d" % index: b"v"}
@@ -53,11 +48,12 @@ class SmallStore:
         self.store = Store.open(leveldb.open_leveldb(self._folder))
 
     def apply(self, *, compacts, syncs):
-        """Apply the next entry. After a sync, promise its index."""
+        """Apply the next entry, also as rows that fill LevelDB's log. After a sync, promise its index."""
         store, index = self.store, self.store.applied_index + 1
         transaction = store.transaction()
         for key, value in changes_of(index).items():
             transaction.put(key, value) if value else transaction.delete_range(key, b"")
+            store.bucket_put(Bucket.LEASE, key, key + value) if value else store.bucket_delete(Bucket.LEASE, key)
         transaction.end()
         if compacts:
             store.begin_compaction(store.revision - 3)
@@ -70,6 +66,12 @@ class SmallStore:
     def collect_garbage(self):
         self.store.backend.collect_garbage()
         self.store.backend.purge_obsolete_files()
+
+    def save_index(self):
+        store = self.store
+        pieces = encode_index(store.key_index, store.compaction.finished)
+        store.staging.change(SAVED_INDEX, store.backend.save_index(pieces, 0, in_background=True))
+        store.flush(sync=True)
 
     def defragment(self):
         self.store.backend.compact()
@@ -85,7 +87,7 @@ class SmallStore:
 
 def random_upkeep(folder, seed):
     small, random = SmallStore(folder, 60_000), Random(seed)
-    upkeep = [small.collect_garbage] * 10 + [small.defragment, small.restart] + [small.renew] * 3
+    upkeep = [small.collect_garbage] * 10 + [small.defragment, small.restart] + [small.renew, small.save_index] * 3
     for index in range(1, ENTRIES_COUNT + 1):
         small.apply(compacts=index % 12 == 0, syncs=random.random() < 0.08)
         if (chosen := random.randrange(50)) < len(upkeep):
@@ -108,26 +110,28 @@ def each_upkeep(folder):
     small.store.close()
 
 
-def pieces(folder):
-    """Write batches in pieces with merges between them, and derive the rows again as the start after a crash does."""
-    leveldb_batch.PIECE_BYTES = leveldb_batch_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 1000
+def tight_space(folder):
+    """Write batches with merges between them, save the index twice, and replace LevelDB as a start may."""
+    leveldb_batch_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 1000
     small = SmallStore(folder, 20_000)
     small.store.backend.collect_garbage(1.0)
     for index in range(1, 13):
         small.apply(compacts=index == 9, syncs=index in {5, 12})
-    rebuild_in_place(small.store.backend)
+        if index in {3, 10}:
+            small.save_index()
+            small.store.backend.collect_garbage(1.0)
+    small.store.backend.replace_rows(small.store.backend.scan_rows(b"", b"\xff"))
     small.apply(compacts=False, syncs=True)
     small.store.close()
 
 
-def conversion(folder, is_mixed):
+def conversion(folder, name):
     """Write an old store, promise 1, convert it, and promise 2."""
-    (write_mixed if is_mixed else write_first_layout)(folder / "db")
+    OLD_STORES[name](folder / "db")
     for path in (*folder.rglob("*"), folder):
         sync_path(path)
     promise(1)
-    rebuild.BATCH_SIZE_BYTES = log.SEGMENT_SIZE_BYTES = 100
-    first_layout.rebuild_in_place = lambda _backend: None  # the load "pieces" has a rebuild
+    backend.BATCH_SIZE_BYTES = log.SEGMENT_SIZE_BYTES = 100
     with closing(leveldb.open_leveldb(folder / "db")):
         promise(2)
 

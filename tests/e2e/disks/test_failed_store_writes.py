@@ -33,8 +33,6 @@ def statvfs(path, real=os.statvfs):
     found = real(path)
     return os.statvfs_result((*found[:2], *[1 << 30] * 3, *found[5:]), {"f_fsid": found.f_fsid})
 os.statvfs = statvfs
-from actcd.storage import block_size
-block_size.KEYS_BYTES_MIN = 1 << 60  # a renewal frees space, which the ballast must have taken
 from actcd.cli.__main__ import main
 main()
 """
@@ -68,11 +66,15 @@ def fill_except(disk: Path, free_bytes: int) -> Path:
 
 
 def put_long_keys(server: Server, megabytes: int) -> None:
-    """A key is once in the record files and twice in LevelDB, so the second runs out of space."""
+    """Each megabyte of keys is followed by a role of that size, for which LevelDB runs out of space."""
     with connect(server.endpoint) as client:
         for _ in range(megabytes):
             puts = [{"request_put": {"key": os.urandom(10_000)}} for _ in range(100)]
             client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
+            role = rpc_pb2.AuthRoleAddRequest(name=os.urandom(8).hex())
+            client.auth.RoleAdd(role, timeout=CALL_TIMEOUT_S)
+            grant = rpc_pb2.AuthRoleGrantPermissionRequest(name=role.name, perm={"key": os.urandom(1_000_000)})
+            client.auth.RoleGrantPermission(grant, timeout=CALL_TIMEOUT_S)
 
 
 def wait_for_line(member: Server, text: str) -> None:

@@ -208,7 +208,7 @@ def test_a_store_continues_after_a_write_without_space(tmp_path: Path) -> None:
             if number % 3 == 0:
                 fill(disk)
                 fill(disk, 1 << 12)
-            key, value = b"%d" % number, os.urandom(30_000)
+            key, value = b"c%d" % number, os.urandom(30_000)
             backend.write([(key, value)])
             written[key] = value
             assert not (disk / "ballast").exists()
@@ -225,7 +225,7 @@ def test_a_batch_without_space_is_written_later(tmp_path, monkeypatch, sees_it):
         backend.write([(b"c0", b"before")])
         failing, following = backend.batch(), backend.batch()
         failing.put(b"c1", bytes(3 << 20))
-        row = failing.put_record(record_key(2, 0), b"record")
+        failing.put(record_key(2, 0), b"record")
         ballast = fill(disk)
         with monkeypatch.context() as patched:
             if not sees_it:
@@ -241,8 +241,8 @@ def test_a_batch_without_space_is_written_later(tmp_path, monkeypatch, sees_it):
         following.write()
         shutil.copytree(disk / "db", tmp_path / "killed")
     with closing(open_leveldb(tmp_path / "killed")) as found:
-        assert list(found.scan_values(b"c", b"d")) == [b"before", bytes(3 << 20), b"after"]
-        assert found.resolve([row]) == [tagged(b"record")]
+        assert [value for _, value in found.scan(b"c", b"d")] == [b"before", bytes(3 << 20), b"after"]
+        assert found.record(2, 0) == tagged(b"record")
 
 
 def test_leveldb_stays_open_while_there_are_too_few_inodes_to_open_it_again(tmp_path):
@@ -288,21 +288,30 @@ def test_batches_leave_the_space_that_a_start_needs(tmp_path):
 
 @pytest.mark.extended
 def test_an_expiry_without_space_for_its_tombstones_waits(tmp_path: Path) -> None:
-    """The end of a lease cannot be rejected, nor a deletion by another member. The member runs, also after a kill."""
+    """The end of a lease cannot be rejected, nor a deletion by another member. The member runs, also after a kill.
+
+    A member accepts no entry without room for these tombstones, so here the store returns to its state before it.
+    """
     with small_disk(tmp_path / "disk") as disk:
         settings = {**SHORT_TIMEOUTS, "data-dir": str(disk / "data")}
         with running(Server(actcd(), tmp_path / "server", settings)) as server, connect(server.endpoint) as client:
             lease = client.lease.LeaseGrant(rpc_pb2.LeaseGrantRequest(TTL=500), timeout=CALL_TIMEOUT_S).ID
-            for _ in range(8):  # more keys would change the size of blocks, which empties LevelDB's log
+            for _ in range(8):
                 puts = [{"request_put": {"key": b"full/" + os.urandom(5000), "lease": lease}} for _ in range(100)]
                 client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
-            # A pending batch would release the reserve, which the ballast would then take. Each key is in two rows.
-            wait_for(lambda: logs_bytes(server.data_dir / "member" / "db") > 800 * 2 * 5000, 30.0, "all are written")
-            os.kill(server.pid, signal.SIGSTOP)  # so would its check of the free space
+            server.stop()
+            store = server.data_dir / "member" / "db"
+            earlier = shutil.copytree(store, tmp_path / "earlier")
+            server.start()
+            client.lease.LeaseRevoke(rpc_pb2.LeaseRevokeRequest(ID=lease), timeout=CALL_TIMEOUT_S, wait_for_ready=True)
+            assert accepts_a_put(server)  # the log then has the commit of the revocation
+            server.kill()
+            shutil.rmtree(store)
+            shutil.copytree(earlier, store)
+            store.with_name("reserve").unlink()
             ballast = fill(disk)
-            os.kill(server.pid, signal.SIGCONT)
-            wait_for(lambda: page(server, "/health")[0] == 503, 10.0, "it says that it has no room")
-            client.lease.LeaseRevoke(rpc_pb2.LeaseRevokeRequest(ID=lease), timeout=CALL_TIMEOUT_S)
+            os.truncate(ballast, ballast.stat().st_size - (5 << 19))  # the tombstones need 4 MB
+            start_on_full_disk(server)
             wait_for(lambda: "no space for the store's changes" in server.log_tail(), 30.0, "the write fails")
             assert stale(client) == {}
             server.kill()
@@ -347,8 +356,8 @@ def test_a_deletion_without_space_for_its_tombstones_is_rejected(tmp_path: Path)
     with small_disk(tmp_path / "disk") as disk:
         settings = {"data-dir": str(disk / "data")}
         with running(Server(actcd(), tmp_path / "server", settings)) as server, connect(server.endpoint) as client:
-            for _ in range(100):
-                puts = [{"request_put": {"key": os.urandom(500)}} for _ in range(100)]
+            for _ in range(160):
+                puts = [{"request_put": {"key": os.urandom(1500)}} for _ in range(100)]
                 client.kv.Txn(rpc_pb2.TxnRequest(success=puts), timeout=CALL_TIMEOUT_S)
             reserve = server.data_dir / "member" / "reserve"
             wait_for(lambda: reserve.stat().st_size > 25_000_000, 30.0, "the reserve covers the deletion")

@@ -10,20 +10,19 @@ import sys
 from collections import Counter
 from contextlib import closing
 from functools import cache, partial
-from operator import gt
 from random import Random
 
 import pytest
 
 from actcd import Client
+from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.mvcc.record import decode_kv, untagged
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.mvcc.upkeep.rebuild import needs_rebuild, rebuild_in_place
 from actcd.core.steps import finish
 from actcd.storage.leveldb import open_leveldb
 from tests.e2e.disks import power_loss_loads as loads
-from tests.support.first_layout import INTACT, NEWER, expect_converted, records_in
+from tests.support.first_layout import expect_converted
 from tests.support.power_loss import (
     at_random,
     everything,
@@ -33,6 +32,7 @@ from tests.support.power_loss import (
     only_removals,
     write_image,
 )
+from tests.support.samples import sampled
 from tests.support.traced_calls import Disk, can_record, record_calls
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
@@ -59,27 +59,26 @@ def keys_after(index):
     return {key: value for key, value in changes.items() if value}
 
 
-def check_store(image, synced_index, folder, *, may_rebuild=False):
-    """Return whether the store had to derive its rows again."""
+def check_store(image, synced_index, folder):
+    """Return whether the store has used a saved index."""
     write_image(image, folder)
     with closing(open_leveldb(folder / "db", durable=False)) as backend:
-        if is_rebuilt := may_rebuild and needs_rebuild(backend):
-            rebuild_in_place(backend)
         store = Store.open(backend)
         assert store.applied_index >= synced_index
-        assert store.build_key_index_step(1000)
+        rows = {key: key + value for key, value in keys_after(store.applied_index).items()}
+        assert dict(store.bucket_items(Bucket.LEASE)) == rows
         found = [decode_kv(untagged(record)) for record in store.view().range(b"\0", b"\0")]
         assert {kv.key: kv.value for kv in found} == keys_after(store.applied_index)
         assert finish(check_integrity_steps(store.view())) == ""
     shutil.rmtree(folder)
-    return is_rebuilt
+    return store.key_index.saved_bytes > 0
 
 
-def test_a_power_loss_between_the_pieces_of_a_batch_or_during_a_rebuild_leaves_a_whole_store(tmp_path):
-    disk, calls = recorded(loads.pieces, tmp_path)
+def test_a_power_loss_during_merges_the_saving_of_the_index_or_a_replacement_leaves_a_whole_store(tmp_path):
+    disk, calls = recorded(loads.tight_space, tmp_path)
     images = disk.images(calls, nothing, only_removals, only_names, only_contents)
-    rebuilt = [check_store(image, index, tmp_path / "image", may_rebuild=True) for image, index in images]
-    assert (disk.promised, sum(map(gt, rebuilt[1:], rebuilt, strict=False)) > 3) == (13, True)
+    used = [(check_store(image, index, tmp_path / "image"), index) for image, index in images]
+    assert (disk.promised, {is_used for is_used, index in used if index >= 12}) == (13, {True})
 
 
 def test_every_extreme_image_of_the_store_opens_without_a_gap(tmp_path):
@@ -89,13 +88,14 @@ def test_every_extreme_image_of_the_store_opens_without_a_gap(tmp_path):
     assert disk.promised == 17
 
 
-@pytest.mark.parametrize("is_mixed", [pytest.param(False, marks=pytest.mark.extended), True])
-def test_a_kill_or_power_loss_during_the_conversion_of_the_first_layout_leaves_a_whole_store(tmp_path, is_mixed):
-    disk, calls = recorded(loads.conversion, tmp_path, is_mixed=is_mixed)
+@pytest.mark.parametrize("name", sampled(loads.OLD_STORES, "write_mixed", "write_half_compacted"))
+def test_a_kill_or_power_loss_during_a_conversion_leaves_a_whole_store(tmp_path, name):
+    disk, calls = recorded(loads.conversion, tmp_path, name=name)
+    contents = loads.OLD_STORES[name](tmp_path / "model")
     for image, promised in disk.images(calls, everything, nothing, only_removals, only_names, only_contents):
         if promised:
             write_image(image, tmp_path / "image")
-            expect_converted(tmp_path / "image/db", records_in(INTACT | NEWER if is_mixed else INTACT))
+            expect_converted(tmp_path / "image/db", contents)
             shutil.rmtree(tmp_path / "image")
     assert disk.promised == 2
 

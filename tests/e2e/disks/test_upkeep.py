@@ -262,7 +262,7 @@ def test_a_lone_member_with_a_stalled_disk_still_answers(
 
 
 def test_a_lost_live_key_is_detected_and_restored(make_server: MakeServer) -> None:
-    """A live key without its record is detected, and restored at the next start.
+    """A key that the index lacks is detected, and restored at the next start.
 
     The key's revisions still exist, so hashes do not show the loss. Only the member itself can detect it.
     """
@@ -273,7 +273,7 @@ def test_a_lost_live_key_is_detected_and_restored(make_server: MakeServer) -> No
     server.launch()  # not until it is healthy, which it never is with the alarm
     wait_for(lambda: reads(server), 60.0, "it serves")
     wait_for(lambda: len(corrupt_alarms(server)) == 1, 30.0, "the alarm is raised")
-    assert "it does not serve all of its records" in server.log_path.read_text()
+    assert "it does not serve the change at revision 2" in server.log_path.read_text()
     server.stop()
     server.launch()
     wait_for(lambda: reads(server), 60.0, "it serves again")

@@ -177,14 +177,19 @@ class Life(ExitStack):
         self._restart_each_as(actcd())
 
     def roll_back(self):
-        self._restart_each_as(release(PREVIOUS))
+        """The previous release refuses this store, so each seat returns with an empty volume."""
+        self._restart_each_as(release(PREVIOUS), is_wiped=True)
 
-    def _restart_each_as(self, program):
+    def _restart_each_as(self, program, *, is_wiped=False):
         for seat in self.listed:
             self.site.cluster(seat, "wait", "--safe-to-stop", seat.name)
             seat.stop()
+            if is_wiped:
+                seat.wipe()
             seat.program = self.site.program(program)
             seat.launch()
+            if is_wiped:
+                self.seats.complete()
 
     def return_by_snapshot(self):
         """A member is switched off until the others have dropped the entries that it lacks."""

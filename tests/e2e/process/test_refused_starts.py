@@ -11,7 +11,7 @@ from tests.e2e.forked import run_command
 from tests.e2e.harness import LONG_TIMEOUTS, START_TIMEOUT_S, actcd, wait_for
 from tests.e2e.process.starts import Typed
 from tests.e2e.releases import etcd
-from tests.e2e.upgrades.released import PREVIOUS, release
+from tests.e2e.upgrades.released import COMMITS, release
 from tests.support.samples import sampled
 
 pytestmark = pytest.mark.e2e
@@ -166,9 +166,9 @@ def test_a_joining_member_with_an_empty_password_setting_follows_its_cluster(mem
 
 @pytest.mark.upgrade
 @pytest.mark.parametrize("has_auth", [False, True])
-def test_the_check_finds_the_refusals_beside_the_previous_release(tmp_path, has_auth):
+def test_the_check_finds_the_refusals_beside_0_9_0(tmp_path, has_auth):
     (tmp_path / "password").write_text("sesame")
-    with closing(Typed(release(PREVIOUS), tmp_path)) as old:
+    with closing(Typed(release(COMMITS["0.9.0"]), tmp_path)) as old:
         old.use({"name": "old", PASSWORD_FILE: "password" * has_auth, "bcrypt-cost": 4}).start()
         login = {"user": "root", "password": "sesame"} if has_auth else {}
         with Client(old.endpoint, timeout=START_TIMEOUT_S, **login) as client:

@@ -20,6 +20,7 @@ COMMITS = {
     "0.7.0": "95ef6866",
     "0.8.0": "24abcce5",
     "0.9.0": "bc0c4c1c",
+    "0.10.0": "5be76b3c",
 }
 """The commit of each release, oldest first, as in the changelog. Tests run only the last one."""
 PREVIOUS_VERSION, PREVIOUS = list(COMMITS.items())[-1]

@@ -48,8 +48,9 @@ def test_data_of_earlier_versions_can_be_opened(tmp_path: Path, kept: Path) -> N
         server.start()
         with connect(server.endpoint) as client:
             assert layouts.answers(client, compacted) == now
-    conversions_count = server.log_path.read_text().count("converting a store that has the first layout")
-    assert conversions_count == (kept.stem in {"store-layout-1", "store-mixed"})
+    conversions_count = server.log_path.read_text().count("converting a store of an earlier release")
+    assert conversions_count == (kept.stem in {"store-layout-1", "store-mixed", "store-layout-2"})
+    assert "derived the key index again" not in server.log_path.read_text()
 
 
 @pytest.mark.parametrize("back", [0, 3])
@@ -68,7 +69,7 @@ def test_a_snapshot_has_the_old_and_the_new_records(tmp_path: Path, kept: Path, 
             usage = count_running(asking, DiskUsageRequest(), ProgressLine()).usage
     import_into(tmp_path / "db", copy := MemoryBackend())
     assert data_bytes == recount(copy)
-    assert usage.total == counted(Store.open(copy).view().revisions())[b""]
+    assert usage.total == counted(Store.open(copy).view().revisions(), compact_revision=revision - back)[b""]
     assert hash_kv(Store.open(copy).view(), 0, google_crc32c.extend).hash == expected
 
 

@@ -51,7 +51,6 @@ class Leases(ExitStack):
         self.root.admin.grant_role("user", "role")
         login = {"ca": site.authority.pem, "user": "user", "password": PASSWORD, "timeout": PATIENCE_S}
         self.clients = {name: self.enter_context(Client(seats[name].endpoint, **login)) for name in seats.listed}
-        self.ids = {member.name: member.id for member in self.root.admin.members()}
         self.keys = set()
         self.unrenewed = [self._grant(LONG_S) for _ in range(20)]
         self.short = {name: client.keep_lease(self._grant(SHORT_S)) for name, client in self.clients.items()}
@@ -69,8 +68,9 @@ class Leases(ExitStack):
 
     def _lead(self, name):
         def leads():
-            self.root.admin.move_leader(self.ids[name])
-            return all(status.leader_id == self.ids[name] for status in self.root.status())
+            [member_id] = [member.id for member in self.root.admin.members() if member.name == name]
+            self.root.admin.move_leader(member_id)
+            return all(status.leader_id == member_id for status in self.root.status())
 
         until(leads, f"{name} leads")
 
@@ -107,6 +107,8 @@ def test_renewals_at_followers_of_either_release_count_under_leaders_of_either(t
             for name, other in ("ac", "bc", "ca"):
                 leases.renew_elsewhere(name, at=other)
                 seats[name].stop()
+                if program is old:  # it refuses this release's store
+                    seats[name].wipe()
                 seats[name].program = program
                 seats[name].launch()
                 seats.complete()

@@ -9,7 +9,6 @@ from random import Random
 
 from actcd.core.membership.cluster import cluster_id_of
 from actcd.core.membership.member import Member
-from actcd.core.mvcc.key_encoding import CURRENT
 from actcd.core.seats.own_step import Begin
 from actcd.core.seats.report import State
 from actcd.files.filesystem import SECTOR_SIZE_BYTES
@@ -175,4 +174,4 @@ def _check(world):
 
 
 def _keys_of(world, disk):
-    return frozenset(key for key in world.acknowledged if disk.backend.get(CURRENT + key) is not None)
+    return frozenset(key for key in world.acknowledged if key in disk.backend.live_keys)

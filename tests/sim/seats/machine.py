@@ -95,7 +95,7 @@ class Disk(SimMember):
 
     def put_back(self, files):
         self.fs, self.backend = files
-        self._checks = self._cluster.checks.store_of(self.name, self.backend)
+        self._checks = self._cluster.checks.store_of(self.name, self.backend, self._store)
 
 
 class Machine:

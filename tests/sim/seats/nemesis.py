@@ -6,10 +6,13 @@ the cluster may end without a majority: it must then wait, and say so. A complet
 
 from random import Random
 
+import pytest
+
 from actcd.core.seats.report import State
 from actcd.testing.history.revisions import Failure
 from tests.sim.seats import double_faults
 from tests.sim.seats.world import MACHINES, World
+from tests.support.large_revisions import save_indexes_often
 
 FAULTS_S = 60.0
 RECKLESS_SHARE = 0.3
@@ -164,20 +167,26 @@ def run(seed, lines_max=200):
     """Return the world after the run of *seed*, and the failure; empty if there is none."""
     world = World(seed, Random(f"size {seed}").choice(((1, 2, 3), (1, 2, 3), (1, 2, 3, 4, 5))), lines_max=lines_max)
     try:
-        nemesis = Nemesis(world)
-        world.run(FAULTS_S)
-        nemesis.end()
-        world.run(10.0, world.is_complete)
-        world.start()
-        if nemesis.is_reckless and not world.run(60.0, world.is_complete):
-            _check_waiting(world)
-        else:
-            world.settle()
-            double_faults.strike(world)
+        with pytest.MonkeyPatch.context() as patch:
+            save_indexes_often(patch, 5)
+            _play(world)
     except Failure as failure:
         world.schedule.note("!", str(failure))
         return world, str(failure)
     return world, ""
+
+
+def _play(world):
+    nemesis = Nemesis(world)
+    world.run(FAULTS_S)
+    nemesis.end()
+    world.run(10.0, world.is_complete)
+    world.start()
+    if nemesis.is_reckless and not world.run(60.0, world.is_complete):
+        _check_waiting(world)
+    else:
+        world.settle()
+        double_faults.strike(world)
 
 
 def _check_waiting(world):

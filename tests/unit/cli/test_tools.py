@@ -19,6 +19,7 @@ from actcd.cli.tools import programs
 from actcd.cli.tools.output import QUIET_S, ProgressLine, progress_line, table
 from actcd.cli.tools.programs import EXIT_BAD_ARGUMENTS, EXIT_FAILED, TOOLS
 from actcd.config.schema import DECLARED
+from actcd.core.mvcc.index.saving import REBUILD_MARK, SAVED_INDEX, encode_index
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, Bucket
 from actcd.core.mvcc.store import Store
 from actcd.core.raft.messages import NO_NODE, Entry, EntryType, HardState
@@ -319,15 +320,30 @@ def test_a_part_of_the_log(member: Path, arguments: list[str], count: int, capsy
     assert f"{count} entries shown, of 2" in capsys.readouterr().out
 
 
-def test_a_store_with_unfinished_derived_rows_is_read_without_a_change(member, capsys):
-    """A member that was killed between the pieces of a batch may never start again."""
+@pytest.mark.parametrize("saved_index", ["intact", "damaged", "missing", "doubted"])
+def test_a_store_with_any_saved_index_is_read_without_a_change(member, tmp_path, capsys, saved_index):
+    """A member would delete the files that a kill has left, and the row of an unusable index."""
+
+    def files():
+        return {path: path.is_file() and path.read_bytes() for path in member.rglob("*")}
+
     assert programs.run(TOOLS["hashkv"], [str(member)]) == 0
-    whole = capsys.readouterr().out
-    with closing(open_leveldb(member / "member" / "db")) as backend:
-        backend.drop_derived_rows()
-    files = sorted(member.rglob("*"))
+    whole, folder = capsys.readouterr().out, member / "member" / "db"
+    with closing(open_leveldb(folder)) as backend:
+        store = Store.open(backend)
+        name = backend.save_index(encode_index(store.key_index, store.compaction.finished), 0)
+        backend.write([(SAVED_INDEX, name), (REBUILD_MARK, b"" if saved_index == "doubted" else None)])
+    for left in ("index-unfinished.keys", "index-0000000a.keys"):
+        (folder / left).write_bytes(bytes(3 << 20))
+    if saved_index == "damaged":
+        (folder / name.decode()).write_bytes(b"damaged")
+    elif saved_index == "missing":
+        (folder / name.decode()).unlink()
+    before = files()
     assert programs.run(TOOLS["hashkv"], [str(member)]) == 0
-    assert (capsys.readouterr().out, sorted(member.rglob("*"))) == (whole, files)
+    assert capsys.readouterr().out == whole
+    assert programs.run(TOOLS["snapshot"], ["save", str(tmp_path / "saved.db"), f"--data-dir={member}"]) == 0
+    assert files() == before
 
 
 def test_an_incomplete_store_is_rejected(member: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -44,9 +44,8 @@ def test_large_pieces_are_joined_in_steps():
     assert finish(joined(pieces.copy())) == b"".join(pieces)
 
 
-def test_many_staged_rows_are_scanned_in_both_directions():
+def test_many_staged_rows_are_scanned_in_order():
     store, keys = Store.open(MemoryBackend()), [b"%05d" % number for number in range(10_000)]
-    for key in keys:
+    for key in reversed(keys):
         store.staging.change(b"L" + key, key)
-    for reverse in (False, True):
-        assert [value for _, value in store.staging.scan(b"L", b"M", reverse=reverse)] == sorted(keys, reverse=reverse)
+    assert [value for _, value in store.staging.scan(b"L", b"M")] == keys

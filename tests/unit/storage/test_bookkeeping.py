@@ -34,7 +34,7 @@ def keep_up(backend):
 
 
 def values(reader):
-    return [int(value) for value in reader.scan_values(b"c", b"d")]
+    return [int(value) for _, value in reader.scan(b"c", b"d")]
 
 
 def manifest_in(folder):

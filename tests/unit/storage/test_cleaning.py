@@ -5,7 +5,7 @@ from dataclasses import dataclass
 import pytest
 
 from actcd.storage.records.cleaning import SMALL_FILES_MAX, choose
-from actcd.storage.records.manifest import Garbage
+from actcd.storage.records.garbage import Garbage
 
 MIB = 1 << 20
 

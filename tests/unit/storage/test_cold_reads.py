@@ -6,8 +6,8 @@ from random import Random
 import pytest
 
 from actcd.core.apply.range import range_pieces
-from actcd.core.mvcc.key_encoding import CURRENT
-from actcd.core.mvcc.record import POINTER_SIZE_BYTES
+from actcd.core.mvcc.index.key_index import row_of
+from actcd.core.mvcc.index.row_block import MAIN
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
 from actcd.core.steps import Meter, finish
@@ -16,9 +16,8 @@ from actcd.storage.leveldb import open_leveldb
 from actcd.storage.records import reader, segment
 
 
-@pytest.mark.parametrize("keys_only", [False, True])
 @pytest.mark.parametrize("unwritten", [(), range(0, 100, 10)])
-def test_a_list_pauses_after_each_slow_record(tmp_path, monkeypatch, keys_only, unwritten):
+def test_a_list_pauses_after_each_slow_record(tmp_path, monkeypatch, unwritten):
     monkeypatch.setattr(reader, "READING_S_MAX", 0.0)
     responses = []
 
@@ -30,7 +29,7 @@ def test_a_list_pauses_after_each_slow_record(tmp_path, monkeypatch, keys_only, 
         store.advance(index, 1)
 
     def read():
-        request = RangeRequest(key=b"0", range_end=b"1", keys_only=keys_only)
+        request = RangeRequest(key=b"0", range_end=b"1")
         pieces = yield from range_pieces(store.view(), request, b"", Meter())
         responses.append(RangeResponse.FromString(b"".join(pieces)))
 
@@ -65,13 +64,17 @@ def test_the_own_check_returns_to_no_earlier_part_of_a_file(shuffled, monkeypatc
 
     monkeypatch.setattr(segment, "are_intact", note_offset)
     assert finish(check_integrity_steps(shuffled.view().pin())) == ""
-    assert len(offsets) > 200
+    assert len(offsets) > 5
     assert offsets == sorted(offsets)
 
 
-@pytest.mark.parametrize("kept_bytes", [0, POINTER_SIZE_BYTES], ids=["rows", "hints"])
-def test_the_own_check_finds_exchanged_rows_although_all_sums_agree(shuffled, kept_bytes):
-    backend, first, second = shuffled.backend, CURRENT + b"001", CURRENT + b"002"
-    one, other = backend.get(first), backend.get(second)
-    backend.write([(first, one[:kept_bytes] + other[kept_bytes:]), (second, other[:kept_bytes] + one[kept_bytes:])])
-    assert "does not serve the put" in finish(check_integrity_steps(Store.open(backend).view().pin()))
+def test_a_list_of_keys_reads_no_record(shuffled, monkeypatch):
+    monkeypatch.setattr(segment, "are_intact", lambda _: pytest.fail("a record is read"))
+    pieces = finish(range_pieces(shuffled.view(), RangeRequest(key=b"0", range_end=b"2", keys_only=True), b"", Meter()))
+    assert len(RangeResponse.FromString(b"".join(pieces)).kvs) == 200
+
+
+def test_the_own_check_finds_exchanged_rows_although_all_sums_agree(shuffled):
+    (rows, row), (others, other) = (row_of(shuffled.key_index.locate(key)) for key in (b"001", b"002"))
+    rows[row + MAIN], others[other + MAIN] = others[other + MAIN], rows[row + MAIN]
+    assert "does not serve the change" in finish(check_integrity_steps(shuffled.view().pin()))

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from actcd.core.mvcc.key_encoding import record_key
+from actcd.core.mvcc.key_encoding import Bucket, record_key
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.watch.history import History
 from actcd.files.errors import finds_space
@@ -33,6 +33,7 @@ def filled(tmp_path):
         transaction = store.transaction()
         transaction.put(b"%06d" % index, os.urandom(20))
         transaction.end()
+        store.bucket_put(Bucket.LEASE, b"%08d" % index, os.urandom(20))
         store.advance(index, 1)
     store.flush()
     backend.compact()
@@ -60,23 +61,30 @@ READS = {
 def test_a_damaged_record_is_never_returned(filled, read, pinned):
     """Its checksum is verified by each read, and the error tells the operator which file it is."""
     [records] = (filled / "records").glob("*.records")
-    damage(records)
     store = Store.open(open_leveldb(filled))
+    damage(records)
     view = store.view().pin() if pinned else store.view()
     with pytest.raises(DamagedRecord, match=r"\.records is damaged between offsets \d+ and \d+\. Remove this member"):
         READS[read](view)
     store.backend.close()
 
 
-@pytest.mark.parametrize("read", ["live keys", "an old revision", "a count"])
+def test_no_index_is_derived_from_a_damaged_record(filled):
+    for path in filled.glob("*.keys"):
+        path.unlink()
+    damage(next(filled.glob("records/*.records")))
+    with closing(open_leveldb(filled)) as backend, pytest.raises(DamagedRecord, match=r"\.records is damaged"):
+        Store.open(backend)
+
+
 @pytest.mark.parametrize("pinned", [False, True])
-def test_a_damaged_table_does_not_shorten_a_range(filled, read, pinned):
-    """LevelDB's iterators skip a block that they cannot read. Clients would take its keys for deleted."""
+def test_a_damaged_table_does_not_shorten_a_bucket(filled, pinned):
+    """LevelDB's iterators skip a block that they cannot read. Its leases would seem revoked."""
     damage(max(filled.glob("*.ldb"), key=lambda path: path.stat().st_size))
     store = Store.open(open_leveldb(filled))
     view = store.view().pin() if pinned else store.view()
     with pytest.raises(plyvel.Error):
-        READS[read](view)
+        list(view.bucket_items(Bucket.LEASE))
     store.backend.close()
 
 
@@ -108,14 +116,12 @@ def test_a_block_that_changes_in_an_open_store_changes_no_result(filled, monkeyp
     with closing(open_leveldb(filled)) as backend:
         path = max(filled.glob(pattern), key=lambda each: each.stat().st_size)
 
-        def read(start, *, reverse):
+        def read(start):
             with store_errors(filled):
                 reader = backend.snapshot() if pinned else backend
-                return list(reader.scan_keys(start, b"s" if start == b"r" else b"l", reverse=reverse))
+                return list(reader.scan_keys(start, b"s" if start == b"r" else b"l"))
 
-        reads = [
-            partial(read, start, reverse=reverse) for start, reverse in ((b"1", False), (b"1", True), (b"r", False))
-        ]
+        reads = [partial(read, start) for start in (b"1", b"r")]
         expected, intact, errors = [each() for each in reads], path.read_bytes(), set()
         with path.open("r+b", buffering=0) as file:
             for at in (0, *range(len(intact) - 12 * 1024, len(intact), 1024)):

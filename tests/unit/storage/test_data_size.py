@@ -3,6 +3,8 @@
 from contextlib import closing
 
 import pytest
+from librt.vecs import vec
+from mypy_extensions import i64
 
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.data_size import size_of_record
@@ -15,15 +17,15 @@ from actcd.storage.leveldb import open_leveldb
 from actcd.storage.received_snapshot import replace_store
 from actcd.storage.records import log
 from actcd.storage.records.frame import encode_frame
-from actcd.storage.records.manifest import GARBAGE, GARBAGE_END
 from tests.support.data_sizes import recount
 from tests.support.entries import Log, contents, make_applier
+from tests.support.second_layout import write_empty
 
 
 @pytest.mark.parametrize("size_bytes", [0, 127, 128, 16_383, 16_384, (1 << 21) - 1, 1 << 21])
 def test_a_record_counts_with_the_size_of_its_frame(size_bytes):
     at, kv = record_key(2, 0), bytes(size_bytes)
-    assert size_of_record(at, kv) == len(encode_frame(at, kv))
+    assert size_of_record(0, len(kv)) == len(encode_frame(at, kv))
 
 
 @pytest.mark.parametrize("bucket", [Bucket.AUTH_USERS, Bucket.AUTH_ROLES, Bucket.MEMBERS, Bucket.ALARM])
@@ -69,13 +71,9 @@ def test_a_compaction_frees_written_and_unwritten_records(backend, is_sealed):
     if is_sealed:
         applier.store.seal()
     full_bytes = applier.data_bytes
-    assert backend.record_bytes(record_key(2, 9)) == 0, "it was never written"
+    assert backend.record_bytes(2, 18) == 0, "it was never written"
     compact(applier)
     assert applier.data_bytes < full_bytes
-
-
-def forget_garbage(backend, _folder):
-    backend.write([(key, None) for key in backend.scan_keys(GARBAGE, GARBAGE_END)])
 
 
 def install(backend, folder):
@@ -85,8 +83,8 @@ def install(backend, folder):
 
 @pytest.mark.parametrize(
     "change",
-    [lambda *_: None, lambda backend, _: backend.compact(), install, forget_garbage],
-    ids=["unchanged", "defragmented", "from a snapshot", "from a version that did not measure its garbage"],
+    [lambda *_: None, lambda backend, _: backend.compact(), install],
+    ids=["unchanged", "defragmented", "from a snapshot"],
 )
 def test_a_reopened_store_has_the_same_size(change, tmp_path, monkeypatch):
     monkeypatch.setattr(log, "SEGMENT_SIZE_BYTES", 500)
@@ -110,7 +108,7 @@ def test_records_of_the_first_layout_keep_their_size_in_the_conversion(tmp_path)
     old.apply([entries.request(txn={"success": puts})[0] for _ in range(2)], Term(1))
     fill(old, entries)
     old.store.flush()
-    open_leveldb(tmp_path, durable=False).close()
+    write_empty(tmp_path)
     with plyvel.DB(str(tmp_path)) as rows:
         for key, value in contents(old.store.backend):
             rows.put(key, value)
@@ -121,6 +119,6 @@ def test_records_of_the_first_layout_keep_their_size_in_the_conversion(tmp_path)
             applier.apply([entries.put(b"0")], Term(1))
             applier.store.flush()
         missing = [(2, 99), (applier.store.revision, 99)]
-        assert [backend.record_bytes(record_key(*place)) for place in missing] == [0, 0]
-        assert not backend.log.reader.garbage_of(missing)
+        assert [backend.record_bytes(*place) for place in missing] == [0, 0]
+        assert not backend.log.reader.positions_of(vec[i64]([number for place in missing for number in place]))
         compact(applier)

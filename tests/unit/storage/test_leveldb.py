@@ -95,10 +95,10 @@ def test_one_table_at_the_top_may_be_merged_with_all_below_it(tmp_path: Path) ->
     try:
         assert backend.rewriting_bytes() == 0
         for table in range(2):
-            backend.write([(b"%03d" % key, os.urandom(10_000)) for key in range(table, 300, 2)])
+            backend.write([(b"L%03d" % key, os.urandom(10_000)) for key in range(table, 300, 2)])
             backend.compact()
         merged_bytes = backend.files_in_use_bytes()
-        backend.write([(b"000", os.urandom(1000)), (b"299", os.urandom(1000))])
+        backend.write([(b"L000", os.urandom(1000)), (b"L299", os.urandom(1000))])
         backend.close()  # opening turns its log into a table of level 0
         backend = open_leveldb(tmp_path)
         assert backend.rewriting_bytes() >= merged_bytes > 2 << 20
@@ -148,23 +148,9 @@ def test_a_log_that_grows_slowly_is_kept_short(tmp_path, monkeypatch, step_bytes
     backend.close()
 
 
-def test_a_large_batch_is_kept_apart_from_the_rows_that_open_views_read(tmp_path, monkeypatch):
-    """In the same table in memory, each search of such a view could step over all of its rows."""
-    monkeypatch.setattr("actcd.storage.leveldb_batch_writer.LARGE_BATCH_BYTES", 1000)
-    backend = open_leveldb(tmp_path / "db", durable=False)
-    backend.write([(b"ka", bytes(2000))])
-    snapshot = backend.snapshot()
-    backend.write([(b"kb", b"")])
-    assert not list(tmp_path.glob("db/*.ldb"))
-    backend.write([(b"kc", bytes(2000))])
-    assert len(list(tmp_path.glob("db/*.ldb"))) == 1
-    assert list(snapshot.scan_keys(b"k", b"l")) == [b"ka"]
-    backend.close()
-
-
 class NotedSeeks:
     def __init__(self, rows):
-        self._rows, self.prev, self.keys = rows, rows.prev, []
+        self._rows, self.keys = rows, []
 
     def seek(self, key):
         self.keys.append(key)
@@ -180,13 +166,6 @@ def test_a_view_does_not_search_the_gap_between_two_rows_for_each_key(tmp_path):
     backend.write([(b"k10", b"a"), (b"k50", b"b")])
     snapshot = backend.snapshot()
     snapshot._cursor.rows = seeks = NotedSeeks(snapshot._cursor.rows)
-    finders = snapshot.finder(), backend.finder()
-    for numbers in (range(60), range(59, -1, -1)):
-        for number in numbers:
-            expected = (b"k50", b"b") if number > 50 else (b"k10", b"a") if number > 10 else None
-            assert [find(b"k", b"k%02d" % number) for find in finders] == [expected] * 2
-    assert len(seeks.keys) < 15
-    seeks.keys.clear()
     assert [number for number in range(60) if snapshot.get(b"k%02d" % number)] == [10, 50]
     assert set(seeks.keys) == {b"k00", b"k10", b"k11", b"k50", b"k51", b"\xff"}
     backend.close()
@@ -215,7 +194,7 @@ def test_a_rewrite_rests_until_writers_outrun_it(tmp_path, monkeypatch, puts_per
     monkeypatch.setattr("actcd.storage.pace.time", clock)
     store.backend.collect_garbage()
     assert len(store.backend.log.segments[0]) == 0
-    assert len(rests) == 1 if is_outrun else len(rests) > 10
+    assert len(rests) == (1 if is_outrun else 10)
     store.close()
 
 

@@ -28,7 +28,6 @@ def rows(count, value):
 
 
 def contents(reader):
-    assert list(reader.scan(b"c", b"d", reverse=True))[::-1] == list(reader.scan(b"c", b"d"))
     return list(reader.scan(b"c", b"d"))
 
 
@@ -116,10 +115,8 @@ def test_a_row_file_moves_like_an_iterator_of_leveldb(tmp_path, count):
             key = chance.choice([b"", b"\xff\xff\xff", chance.randbytes(2), chance.choice(keys or [b"a"])])
             iterator.seek(key)
             copy.seek(key)
-            is_forward = chance.random() < 0.5
             for _ in range(8):
-                moves = [each if is_forward else iter(each.prev, None) for each in (copy, iterator)]
-                assert next(moves[0], None) == next(moves[1], None)
+                assert next(copy, None) == next(iterator, None)
 
 
 def test_a_stop_ends_the_wait_for_the_opening(backend, monkeypatch):

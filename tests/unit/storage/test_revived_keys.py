@@ -6,8 +6,9 @@ from random import Random
 
 import pytest
 
-from actcd.core.mvcc.key_encoding import CURRENT, LAYOUT
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, LAYOUT
 from actcd.storage.leveldb import open_leveldb
+from tests.support.second_layout import LIVE
 
 KEYS_COUNT = 12_000
 TABLE = re.compile(r" \d+:\d+\['(.*?)' @ \d+ : \d \.\. '(.*?)' @ \d+ : \d\]")
@@ -15,7 +16,7 @@ TABLE = re.compile(r" \d+:\d+\['(.*?)' @ \d+ : \d \.\. '(.*?)' @ \d+ : \d\]")
 
 def key(number):
     """Return a long key. Most tables end after such a key's first entry, which is its deletion."""
-    return CURRENT + b"/registry\xff\x00/%08d" % number + b"." * 1000
+    return LIVE + b"/registry\xff\x00/%08d" % number + b"." * 1000
 
 
 def write(backend, numbers, value):
@@ -38,6 +39,7 @@ def test_deleted_keys_stay_deleted_after_compactions_beside_an_open_view(tmp_pat
     del view
     if first_layout:
         database.put(LAYOUT + b"version", b"1")
+        database.put(APPLIED_INDEX, b"\x01")
         backend.close()
         backend = open_leveldb(tmp_path, durable=False, on_trial=True)  # LevelDB may merge before the conversion
         database = backend._source

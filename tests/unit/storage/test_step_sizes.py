@@ -137,10 +137,7 @@ def test_every_step_is_short(tmp_path, monkeypatch, name):
         store, reads, long = Store.open(backend), Reads(monkeypatch), []
         for changes in [[(b"a", b"")], *STORES[name]]:
             write(store, changes)
-        upkeep = {
-            "index": lambda: iter(lambda: store.build_key_index_step(16), True),
-            "compaction": lambda: iter(lambda: store.compaction_step(1000), True),
-        }
+        upkeep = {"compaction": lambda: iter(lambda: store.compaction_step(1000), True)}
         for revision in (2, store.revision + 1):
             store.flush()
             store.begin_compaction(revision)

@@ -21,10 +21,9 @@ from actcd.cli.tools.programs import run
 from actcd.cli.tools.snapshot import SNAPSHOT
 from actcd.config.schema import Config
 from actcd.config.urls import parse_initial_cluster, parse_urls
-from actcd.core.mvcc.key_encoding import CURRENT, after
+from actcd.core.mvcc.index.saving import REBUILD_MARK
 from actcd.core.mvcc.record import decode_kv, untagged
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
 from actcd.core.raft.messages import HardState
 from actcd.core.steps import finish
 from actcd.core.types import MemberId, Term
@@ -115,13 +114,14 @@ def found(root: Path, *, force: bool = False) -> Found:
 def small_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     """Use many small batches and short files."""
     monkeypatch.setattr("actcd.files.filesystem.preallocate", lambda *_: False)
-    monkeypatch.setattr("actcd.core.mvcc.upkeep.rebuild.BATCH_SIZE_BYTES", 1000)
+    monkeypatch.setattr("actcd.core.mvcc.backend.BATCH_SIZE_BYTES", 1000)
+    monkeypatch.setattr("actcd.core.mvcc.index.saving.UNSAVED_BYTES_MIN", 1)
     monkeypatch.setattr("actcd.storage.leveldb._REMOVED_PER_BATCH", 60)
 
 
 @pytest.fixture
 def member(tmp_path: Path) -> Path:
-    """Return the data directory of member a, which has stopped with KEY_COUNT keys."""
+    """Return the data directory of member a, which has stopped with KEY_COUNT keys and a saved index."""
     root = tmp_path / "member-a"
     node = started(root)
     first = list(node.raft.log.entries(1, 4))
@@ -129,7 +129,8 @@ def member(tmp_path: Path) -> Path:
     entries = [log.put(b"old%02d" % number, b"old") for number in range(KEY_COUNT)]
     node.wal.append(entries, HardState(Term(1), MemberId(0), entries[-1].index))
     write(node.applier, [*first, *entries])
-    node.applier.store.backend.sync()
+    node.applier.store.save_index()
+    node.applier.store.flush(sync=True)
     stop(node)
     return root
 
@@ -246,10 +247,9 @@ def restore_with_later_revisions(member: Path, scratch: Path) -> Case:
     return restore(member, scratch, "--bump-revision=1000", "--mark-compacted")
 
 
-def renew_the_derived(member: Path, _scratch: Path) -> Case:
-    """A start that rebuilds missing live keys from the records."""
+def derive_the_index(member: Path, _scratch: Path) -> Case:
+    """A start after a check has found the index wrong."""
     with closing(open_leveldb(member / "member" / "db")) as backend:
-        backend.write([(key, None) for key in backend.scan_keys(CURRENT, after(CURRENT))])
         backend.write([(REBUILD_MARK, b"")], sync=True)
     return Case(member, partial(started, member), found, OLD, OLD)
 
@@ -295,7 +295,7 @@ def force_new_cluster_once(member: Path, _scratch: Path) -> Case:
         install_at_the_start,
         restore,
         restore_with_later_revisions,
-        renew_the_derived,
+        derive_the_index,
         migrate,
         change_storage_version,
         defragment,

@@ -1,24 +1,24 @@
-"""The store on a disk with little space: batches in pieces, merges, and starts without room to merge."""
+"""The store on a disk with little space: large batches, merges, and starts without room to merge."""
 
 import errno
 import os
 import shutil
 from contextlib import closing, suppress
+from itertools import batched
 from random import Random
 
 import pytest
 
-from actcd.core.mvcc.backend import JobCancelled, MemoryBackend
-from actcd.core.mvcc.key_encoding import DERIVED_END, DERIVED_START
+from actcd.core.mvcc.backend import MemoryBackend
+from actcd.core.mvcc.key_encoding import Bucket
+from actcd.core.mvcc.record import decode_kv, untagged
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
-from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK, needs_rebuild, rebuild_in_place
 from actcd.core.steps import finish
 from actcd.files.errors import finds_space
 from actcd.storage import leveldb, leveldb_opening, leveldb_writer, plyvel
 from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.leveldb_batch_writer import BatchWriter
 from actcd.storage.leveldb_writer import disk_full
 from actcd.storage.received_snapshot import replace_store
 from actcd.storage.schema import StorageError
@@ -64,10 +64,11 @@ def volume(tmp_path, monkeypatch):
 
 @pytest.fixture
 def store(volume):
-    """A store in which all KEYS have a lease."""
+    """A store in which all KEYS have a lease, and LevelDB has a row of the size of each."""
     with closing(open_leveldb(volume.folder, durable=False)) as backend:
         made = Store.open(backend)
-        made.build_key_index_step(1)
+        for key in KEYS:
+            made.bucket_put(Bucket.LEASE, key, b"")
         put(made, KEYS)
         backend.compact()
         yield made
@@ -94,59 +95,43 @@ def deletion(store):
     return store.seal()
 
 
+def delete_rows(store, keys):
+    for key in keys:
+        store.bucket_delete(Bucket.LEASE, key)
+    store.flush()
+
+
+def live_keys(store):
+    return [decode_kv(untagged(record)).key for record in store.view().range(b"\0", b"\0")]
+
+
 def expect_deleted(backend):
-    assert not needs_rebuild(backend)
     store = Store.open(backend)
-    while not store.build_key_index_step(1000):
-        pass
-    assert (store.key_index.live_keys.to_list(), list(store.attached_keys())) == ([KEYS[0], KEYS[-1]], [(7, KEYS[0])])
+    assert (live_keys(store), list(store.attached_keys())) == ([KEYS[0], KEYS[-1]], [(7, KEYS[0])])
     assert store.view().count(b"\0", b"\0", revision=2) == len(KEYS)
     assert finish(check_integrity_steps(store.view())) == ""
 
 
-def before_piece(monkeypatch, number, action):
-    """Call *action* before the write with this *number*. The head of a batch has the number 0."""
-    write, numbers = BatchWriter._write_piece, iter(range(1000))
-
-    def counted(self, piece):
-        if next(numbers) == number:
-            action()
-        write(self, piece)
-
-    monkeypatch.setattr(BatchWriter, "_write_piece", counted)
-
-
-def test_with_enough_space_a_batch_is_one_write(store, monkeypatch):
-    store.backend.collect_garbage(0.89)
-    before_piece(monkeypatch, 1, lambda: pytest.fail("a second write"))
-    deletion(store).write()
-    expect_deleted(store.backend)
-
-
-def test_near_the_quota_a_large_deletion_frees_its_rows_while_it_is_written(store, volume):
-    store.backend.fit_to_keys(2 * len(KEYS), 2 * KEYS_BYTES)
-    store.backend.prepare_renewal()
-    store.backend.renew()
+def test_near_the_quota_deleted_rows_are_freed_while_more_are_written(store):
     store.backend.collect_garbage(0.9)
-    before_bytes = volume.used_bytes()
-    deletion(store).write()
-    assert volume.peak_bytes - before_bytes < 4 * KEYS_BYTES
-    assert store.backend.files_bytes() - before_bytes < 2 * KEYS_BYTES
-    expect_deleted(store.backend)
+    before_bytes = store.backend.files_bytes()
+    for keys in batched(KEYS, 500, strict=True):
+        delete_rows(store, keys)
+    assert store.backend.files_bytes() < before_bytes
 
 
-def test_a_deletion_needs_no_room_for_all_of_its_rows_at_once(store, volume):
-    """As one batch, it would need eleven times the size of its keys."""
-    volume.leave(6 * KEYS_BYTES)
+def test_a_deletion_needs_room_only_for_its_tombstones(store, volume):
+    volume.leave(KEYS_BYTES * 11 // 10)
     deletion(store).write()
-    assert volume.peak_bytes <= volume.size_bytes
+    assert volume.used_bytes() <= volume.size_bytes
     expect_deleted(store.backend)
 
 
 def test_a_batch_waits_for_the_tables_that_a_view_keeps(store, volume):
     """It must leave the room for the merge that follows."""
     view, batch = store.view().pin(), deletion(store)
-    volume.leave(6 * KEYS_BYTES)
+    store.backend.compact()  # now only the view keeps its tables
+    volume.leave(KEYS_BYTES * 11 // 10)
     assert not finds_space(batch.write)
     assert (view.count(b"\0", b"\0"), store.view().count(b"\0", b"\0")) == (len(KEYS), 2)
     del view
@@ -158,7 +143,10 @@ def test_a_batch_waits_for_the_tables_that_a_view_keeps(store, volume):
 def test_a_snapshot_does_not_wait_for_the_view_that_lasts_until_it_is_installed(
     store, volume, tmp_path, is_being_replaced
 ):
-    view, backend = store.view().pin(), store.backend
+    backend = store.backend
+    backend.write([(Bucket.LEASE.prefix + key, 2 * key) for key in KEYS])
+    backend.compact()
+    view = store.view().pin()
     backend.compact()  # now only the view keeps its tables
     small = Store.open(MemoryBackend())
     put(small, [b"new"])
@@ -170,46 +158,21 @@ def test_a_snapshot_does_not_wait_for_the_view_that_lasts_until_it_is_installed(
     assert Store.open(backend).view().count(b"\0", b"\0") == (1 if is_being_replaced else len(KEYS))
 
 
-@pytest.mark.parametrize("number", [0, 1, 3])
-def test_a_batch_continues_after_a_failed_piece_and_a_reopening(store, monkeypatch, number):
+def test_a_batch_continues_after_its_rows_have_failed_and_a_reopening(store, monkeypatch):
     backend = store.backend
 
-    def fail():
+    def fail(_rows):
         backend.has_failed = True
         raise disk_full(backend.log.folder)
 
-    backend.collect_garbage(1.0)
     batch = deletion(store)
-    before_piece(monkeypatch, number, fail)
-    assert not finds_space(batch.write)
+    with monkeypatch.context() as patch:
+        patch.setattr(backend, "_write_rows", fail)
+        assert not finds_space(batch.write)
     backend.prepare_reopen()
     backend.reopen()
     batch.write()
     expect_deleted(backend)
-
-
-@pytest.mark.parametrize("number", [0, 3])
-def test_a_start_completes_a_batch_that_a_stop_has_interrupted(store, volume, monkeypatch, number):
-    store.backend.collect_garbage(1.0)
-    before_piece(monkeypatch, number, store.backend.cancel_jobs)
-    with pytest.raises(JobCancelled):
-        deletion(store).write()
-    store.backend.close()
-    volume.leave(4 * KEYS_BYTES)
-    with closing(open_leveldb(volume.folder, durable=False)) as backend:
-        assert needs_rebuild(backend)
-        rebuild_in_place(backend)
-        expect_deleted(backend)
-
-
-@pytest.mark.parametrize("is_earlier", [False, True], ids=["in the batch", "before it"])
-def test_the_last_piece_keeps_a_mark_for_wrong_rows(store, is_earlier):
-    store.backend.collect_garbage(1.0)
-    store.staging.change(REBUILD_MARK, b"")
-    if is_earlier:
-        store.flush()
-    deletion(store).write()
-    assert needs_rebuild(store.backend)
 
 
 def compact(store):
@@ -228,15 +191,17 @@ def collected_bytes(backend, fullness, *, lacks_space=False):
 def test_an_emptied_store_near_its_limit_is_freed_without_a_defragmentation(store):
     deletion(store).write()
     store.settle()
+    delete_rows(store, KEYS)
     compact(store)
     assert collected_bytes(store.backend, 0.89) > KEYS_BYTES
     assert collected_bytes(store.backend, 0.9) < KEYS_BYTES // 2
 
 
 def test_without_space_for_writes_nothing_is_left_for_a_defragmentation(store):
-    """The garbage is a twentieth of the last record file, and live rows that were overwritten."""
+    """The garbage is a twentieth of the last record file, and a few deleted rows."""
     for _ in range(2):
         put(store, KEYS[:1000], bytes(1))
+    delete_rows(store, KEYS[:1000])
     put(store, [b"large"], bytes(18 * MIB))
     compact(store)
     before_bytes = collected_bytes(store.backend, 1.0)
@@ -267,24 +232,22 @@ def test_the_last_record_file_is_cleaned_for_a_megabyte_and_a_tenth(
 
 
 @pytest.mark.parametrize(
-    ("has_garbage", "free_mib", "is_dropped"),
-    [(True, 10, True), (True, 100, False), (False, 10, False)],
-    ids=["garbage", "room to merge", "no garbage"],
+    ("has_garbage", "free_mib", "is_copied"),
+    [(True, 10, True), (True, 100, False), (True, 7, False), (False, 10, False)],
+    ids=["garbage", "room to merge", "no room to copy", "no garbage"],
 )
-def test_a_start_without_room_to_merge_drops_the_derived_rows(store, volume, has_garbage, free_mib, is_dropped):
+def test_a_start_without_room_to_merge_copies_the_rows(store, volume, has_garbage, free_mib, is_copied):
+    rows = list(store.backend.scan_rows(b"", b"\xff"))
     if has_garbage:  # too little for LevelDB to merge it by itself
-        store.backend.write(list(store.backend.scan(DERIVED_START, DERIVED_END)))
+        store.backend.write(rows)
     store.backend.close()
+    tables = set(volume.folder.glob("*.ldb"))
     volume.leave(free_mib * MIB)
     with closing(open_leveldb(volume.folder)) as backend:
-        assert needs_rebuild(backend) == is_dropped
-        assert (len(list(backend.scan_keys(DERIVED_START, DERIVED_END))) == 1) == is_dropped
-        if is_dropped:
-            rebuild_in_place(backend)
+        assert tables.isdisjoint(volume.folder.glob("*.ldb")) == is_copied
+        assert list(backend.scan_rows(b"", b"\xff")) == rows
         reopened = Store.open(backend)
-        while not reopened.build_key_index_step(1000):
-            pass
-        assert (reopened.key_index.live_keys.to_list(), finish(check_integrity_steps(reopened.view()))) == (KEYS, "")
+        assert (live_keys(reopened), finish(check_integrity_steps(reopened.view()))) == (KEYS, "")
 
 
 def unfinished_table(volume):
@@ -325,7 +288,7 @@ def test_a_replacement_that_finds_no_space_leaves_the_store_whole(store, monkeyp
         raise disk_full(folder)
 
     monkeypatch.setattr(leveldb_opening, "_fill_database", fail)
-    assert not finds_space(store.backend.drop_derived_rows)
+    assert not finds_space(lambda: store.backend.replace_rows([]))
     deletion(store).write()
     expect_deleted(store.backend)
 
@@ -346,5 +309,5 @@ def test_a_new_database_that_cannot_create_its_next_log_replaces_nothing(tmp_pat
     monkeypatch.setattr(leveldb_opening, "_fill_database", fill_without_next_log)
     with closing(open_leveldb(tmp_path, durable=False)) as backend:
         backend.write([(b"Urita", b"a user")])
-        assert not finds_space(backend.drop_derived_rows)
+        assert not finds_space(lambda: backend.replace_rows([]))
         assert backend.get(b"Urita") == b"a user"

@@ -1,1 +1,1 @@
-"""The store's keys in memory: which keys are live, and which were live at earlier revisions."""
+"""The key index: the only description of the store's keys. It is in memory, and is derived from the records."""

@@ -14,12 +14,11 @@ from actcd.archive.format.layout import Checkpoint, ClockJump, LateChanges, Leas
 from actcd.archive.format.segment import Segment
 from actcd.archive.format.segment_writer import SegmentWriter
 from actcd.core.mvcc.record import encode_key_only, encode_kv
-from actcd.core.wire.varint import varint
 from tests.support.segments import segment_in
 
 
 def put(revision, key, value=b"v", sub=0):
-    return Row(revision, sub, False, encode_kv(key, varint(revision), varint(revision), 1, value, 0))
+    return Row(revision, sub, False, encode_kv(key, revision, revision, 1, value, 0))
 
 
 def written(rows, block_size_bytes=1 << 20, fill=None, **options):

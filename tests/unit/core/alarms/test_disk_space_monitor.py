@@ -16,7 +16,7 @@ from actcd.core.alarms.disk_space import (
     DiskSpaceLimits,
     DiskSpaceMonitor,
 )
-from actcd.core.alarms.needed_space import emptying_bytes
+from actcd.core.alarms.needed_space import tombstones_bytes
 from actcd.core.mvcc.key_encoding import record_key
 from actcd.proto.kv_pb2 import KeyValue
 from actcd.storage.records.frame import encode_frame
@@ -59,9 +59,9 @@ def test_with_plenty_of_space_there_are_no_limits() -> None:
 @pytest.mark.parametrize("lacking_bytes", [0, 1])
 def test_deletions_are_limited_only_if_not_all_keys_fit(lacking_bytes) -> None:
     """A request of a few bytes can write gigabytes of tombstones, but its cost is only an estimate."""
-    room_bytes = 6 * PLENTY_BYTES + RESERVE_BYTES - QUARTER_BYTES * 5 // 4
+    room_bytes = 3 * PLENTY_BYTES + RESERVE_BYTES - QUARTER_BYTES * 5 // 4
     guard = DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES)
-    space = update(guard, 6 * PLENTY_BYTES, emptying_bytes=room_bytes + lacking_bytes)
+    space = update(guard, 3 * PLENTY_BYTES, emptying_bytes=room_bytes + lacking_bytes)
     assert space.deletion_bytes == (room_bytes if lacking_bytes else DELETION_BYTES_MAX)
 
 
@@ -99,7 +99,7 @@ def test_growth_does_not_wait_on_a_disk_that_accepts_no_entries():
 @pytest.mark.parametrize("key_bytes", [1, 200, 1 << 20])
 def test_the_largest_deletion_fits_into_a_record_file(key_bytes):
     space = update(DiskSpaceMonitor(RESERVE_BYTES_MIN, RESERVE_BYTES), 1 << 50)
-    count = space.deletion_bytes // emptying_bytes(1, key_bytes)
+    count = space.deletion_bytes // tombstones_bytes(1, key_bytes)
     frame = encode_frame(record_key(1, 0) + b"t", KeyValue(key=bytes(key_bytes)).SerializeToString())
     assert 1 << 31 <= SEGMENT_SIZE_BYTES + count * len(frame) < 1 << 32
 

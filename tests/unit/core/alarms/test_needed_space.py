@@ -8,7 +8,6 @@ from random import Random
 import pytest
 
 from actcd.core.alarms.needed_space import (
-    EMPTYING_FACTOR_MAX,
     MARGIN_BYTES,
     RECEIVING_MARGIN_BYTES,
     SNAPSHOT_FACTOR,
@@ -40,11 +39,9 @@ def test_a_snapshot_is_not_larger_than_estimated(sizes_bytes, tmp_path):
 @pytest.mark.parametrize("is_shared", [False, True], ids=["random", "one prefix"])
 @pytest.mark.parametrize("key_bytes", [4, 200, 1000, 1400, 2040, 2100, 4100, 20_000])
 def test_deleting_all_keys_takes_no_more_than_estimated(key_bytes, is_shared, tmp_path):
-    """The keys have no leases, whose rows a deletion would free."""
     count, chance = min(500_000 // key_bytes, 2000), Random(0)
     with closing(open_leveldb(tmp_path, durable=False)) as backend:
         store = Store.open(backend)
-        store.build_key_index_step(1)
 
         def files_after(transaction):
             transaction.end()
@@ -56,7 +53,7 @@ def test_deleting_all_keys_takes_no_more_than_estimated(key_bytes, is_shared, tm
         for _ in range(count):
             puts.put(chance.randbytes(4 if is_shared else key_bytes).rjust(key_bytes, b"/").replace(b"\0", b"0"), b"")
         before_bytes, estimate_bytes = files_after(puts), store.emptying_bytes()
-        assert estimate_bytes == emptying_bytes(count, count * key_bytes) <= EMPTYING_FACTOR_MAX * store.data_bytes(0)
+        assert estimate_bytes == emptying_bytes(count, count * key_bytes)
         deletion = store.transaction()
         deletion.delete_range(b"\0", b"\0")
         assert files_after(deletion) - before_bytes <= estimate_bytes

@@ -44,7 +44,7 @@ from actcd.proto.rpc_pb2 import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable
 
 LEASE = 7
 
@@ -65,9 +65,6 @@ class Leases:
     def detach(self, lease_id: int, key: bytes, /) -> None:
         assert lease_id == LEASE
         self.keys.remove(key)
-
-    def may_have_keys(self, key: bytes, range_end: bytes, /) -> bool:
-        return bool(self.keys)
 
 
 class Fixture:
@@ -386,40 +383,33 @@ def test_a_read_only_transaction_reads_a_view(fixture: Fixture) -> None:
         finish(read_only_txn_response(view, TxnRequest(success=[range_op(revision=3)]), header))
 
 
-class SteppingBackend(MemoryBackend):
-    """Counts the steps of its scans, and its lookups."""
+class ReadingBackend(MemoryBackend):
+    """Counts the records that it reads, and its scans and lookups."""
 
-    steps_count = 0
+    records_count = searches_count = 0
+
+    def record(self, main, place):
+        self.records_count += 1
+        return super().record(main, place)
 
     def get(self, key):
-        self.steps_count += 1
+        self.searches_count += 1
         return super().get(key)
 
-    def scan_values(self, start: bytes, stop: bytes) -> Iterator[bytes]:
-        return self._stepping(super().scan_values(start, stop))
-
-    def scan(self, start, stop, *, reverse=False):
-        return self._stepping(super().scan(start, stop, reverse=reverse))
-
-    def _stepping(self, items):
-        while True:
-            self.steps_count += 1
-            item = next(items, None)
-            if item is None:
-                return
-            yield item
+    def scan_keys(self, start, stop):
+        self.searches_count += 1
+        return super().scan_keys(start, stop)
 
 
-def test_gets_pages_overwrites_and_deletions_read_no_live_row_of_the_backend() -> None:
-    """There may be 100,000 deleted rows. LevelDB would need a quarter of a second to skip them."""
-    backend = SteppingBackend()
+def test_gets_pages_overwrites_and_deletions_search_nothing_in_the_backend() -> None:
+    """The key index names their records."""
+    backend = ReadingBackend()
     fixture = Fixture(backend)
     for key in (b"a", b"b", b"c"):
         fixture.put(key)
-    assert fixture.store.build_key_index_step(100)
     finish(fixture.kv.delete_range(b"c", b""))
     fixture.store.flush()
-    backend.steps_count = 0
+    backend.searches_count = 0
     found = fixture.range(RangeRequest(key=b"a", range_end=b"z"))
     assert [kv.key for kv in found.kvs] == [b"a", b"b"]
     assert fixture.range(RangeRequest(key=b"a")).count == 1
@@ -427,37 +417,36 @@ def test_gets_pages_overwrites_and_deletions_read_no_live_row_of_the_backend() -
     assert fixture.range(RangeRequest(key=b"a", range_end=b"z", limit=1)).count == 2
     assert fixture.range(RangeRequest(key=b"c", range_end=b"z")).count == 0
     assert DeleteRangeResponse.FromString(finish(fixture.kv.delete_range(b"c", b"z"))).deleted == 0
-    assert backend.steps_count == 0
+    assert backend.searches_count == 0
     assert DeleteRangeResponse.FromString(finish(fixture.kv.delete_range(b"a", b"z"))).deleted == 2
-    assert backend.steps_count == 0
+    assert backend.searches_count == 0
 
 
-def test_attributes_of_listed_keys_are_cached() -> None:
-    """The cached attributes of a key are dropped with each change of the key."""
-    backend = SteppingBackend()
+def test_a_list_of_keys_reads_only_the_records_of_earlier_lives() -> None:
+    """The key index has all other attributes, also at an old revision."""
+    backend = ReadingBackend()
     fixture = Fixture(backend)
     keys = [b"%02d" % number for number in range(20)]
     for key in keys:
         fixture.put(key)
-    assert fixture.store.build_key_index_step(100)
-    fixture.store.flush()
-    everything = RangeRequest(key=b"0", range_end=b"9", keys_only=True)
 
-    def listed() -> list[tuple[bytes, int, int, bytes]]:
-        return [(kv.key, kv.mod_revision, kv.version, kv.value) for kv in fixture.range(everything).kvs]
+    def listed(revision: int = 0) -> tuple[list[tuple[bytes, int, int, bytes]], int]:
+        fixture.store.flush()
+        backend.records_count = 0
+        kvs = fixture.range(RangeRequest(key=b"0", range_end=b"9", keys_only=True, revision=revision)).kvs
+        return [(kv.key, kv.mod_revision, kv.version, kv.value) for kv in kvs], backend.records_count
 
-    before = listed()
-    assert before == [(key, revision, 1, b"") for revision, key in enumerate(keys, 2)]
-    steps_count = backend.steps_count
-    assert listed() == before
-    assert backend.steps_count == steps_count
+    before = [(key, revision, 1, b"") for revision, key in enumerate(keys, 2)]
+    assert listed() == (before, 0)
     fixture.put(keys[0])
     finish(fixture.kv.delete_range(keys[1], b""))
-    assert listed() == [(keys[0], 22, 2, b""), *before[2:]]
+    assert (listed(), listed(21)) == (([(keys[0], 22, 2, b""), *before[2:]], 0), (before, 0))
+    fixture.put(keys[1])
+    assert listed(21) == (before, 1)
 
 
-def test_large_values_are_read_through_their_pointer(fixture: Fixture) -> None:
-    """Large values are stored once. Every read must follow the pointer, whether the value is staged or flushed."""
+def test_large_values_are_read_from_their_record(fixture: Fixture) -> None:
+    """Large values are stored once. Every read must find the record, whether it is staged or flushed."""
     large = b"x" * 100_000
     fixture.put(b"k", large)
     assert fixture.value(b"k") == large

@@ -13,6 +13,8 @@ from tests.support.large_revisions import make_revisions_large
 
 KEYS = [b"k%03d" % number for number in range(300)]
 LEASE, OUTSIDE = 1, 2
+FIRST_READS_COUNT = 11
+"""A deletion reads the values for its events until it is large."""
 
 
 @pytest.fixture(autouse=True)
@@ -23,44 +25,39 @@ def _small_limits(monkeypatch):
 class CountingBackend(MemoryBackend):
     reads_count = 0
 
-    def resolve(self, rows, *, may_stop=False):
-        self.reads_count += len(rows)
-        return super().resolve(rows, may_stop=may_stop)
+    def record(self, main, place):
+        self.reads_count += 1
+        return super().record(main, place)
 
 
 class Member:
     """Has KEYS, of which the *attached* ones have LEASE, and on each side of them a key with another lease."""
 
-    def __init__(self, attached, leases_count=2, indexed_count=1000):
+    def __init__(self, attached):
         self.backend, self.leases = CountingBackend(), LeaseStore()
         self.store = Store.open(self.backend)
         self.kv = KvExecutor(self.store, self.leases, ResponseHeaders(1, 1))
-        for lease in range(1, leases_count + 1):
+        for lease in (LEASE, OUTSIDE):
             self.leases.grant(lease, 60)
         for key in (b"j", b"l"):
             self.kv.put(key, b"v", OUTSIDE)
         for key in KEYS:
             self.kv.put(key, b"v", LEASE if key in attached else 0)
         self.store.flush()
-        self.store.build_key_index_step(indexed_count)
 
     def state(self):
         self.store.flush()
-        assert self.store.build_key_index_step(1000)
         assert sorted(self.leases.all_keys()) == [key for _, key in self.store.attached_keys()] == [b"j", b"l"]
-        return self.store.key_index.live_keys.to_list(), list(self.backend.scan(b"", b"\xff"))
+        return self.store.view().range(b"\0", b"\0"), list(self.backend.scan(b"", b"\xff"))
 
 
-@pytest.mark.parametrize("indexed_count", [155, 1000])
-@pytest.mark.parametrize(
-    ("attached", "leases_count", "reads_count"), [([], 2, 20), (KEYS[-1:], 2, 300), (KEYS[-1:], 2000, 300)]
-)
-def test_a_range_is_read_only_for_previous_values_or_leases(attached, leases_count, reads_count, indexed_count):
-    member, reading = Member(attached, leases_count, indexed_count), Member(attached)
+@pytest.mark.parametrize("attached", [[], KEYS[-1:], KEYS])
+def test_a_range_is_read_only_for_previous_values(attached):
+    member, reading = Member(attached), Member(attached)
     response = DeleteRangeResponse.FromString(finish(reading.kv.delete_range(b"k", b"l", prev_kv=True)))
     assert [each.key for each in response.prev_kvs] == KEYS
     assert DeleteRangeResponse.FromString(finish(member.kv.delete_range(b"k", b"l"))).deleted == len(KEYS)
-    assert member.backend.reads_count == reads_count
+    assert member.backend.reads_count == FIRST_READS_COUNT
     assert member.state() == reading.state()
 
 
@@ -71,6 +68,6 @@ def test_a_revocation_stores_the_same_as_single_deletions(attached):
     for key in attached:
         transaction.delete_range(key, b"")
     transaction.end()
-    finish(member.kv.delete_keys(LEASE, member.leases.revoke(LEASE)))
-    assert member.backend.reads_count == 20
+    finish(member.kv.delete_keys(member.leases.revoke(LEASE)))
+    assert member.backend.reads_count == FIRST_READS_COUNT
     assert member.state() == reading.state()

@@ -69,7 +69,7 @@ def test_operations_are_counted_by_request() -> None:
     assert grown(lambda: finish(kv.delete_range(b"a", b"z", prev_kv=True))) == (1, 1, 1)
     keys = SortedKeys()
     keys.extend([b"a", b"b"])
-    assert grown(lambda: finish(kv.delete_keys(0, keys))) == (1, 0, 2)
+    assert grown(lambda: finish(kv.delete_keys(keys))) == (1, 0, 2)
 
 
 @pytest.mark.parametrize(

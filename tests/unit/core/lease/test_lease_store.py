@@ -160,16 +160,3 @@ def test_rebuild_does_not_restore_detached_keys() -> None:
     store.rebuilt()
     assert store.keys(ONE) == [b"kept", b"returned"]
     assert store.keys(TWO) == [b"moved"]
-
-
-@pytest.mark.parametrize("key_count", [1, 3, 40])
-@pytest.mark.parametrize(("lease_count", "is_searched"), [(2, True), (1024, True), (1025, False), (10_000, False)])
-def test_a_range_with_a_leased_key_is_never_reported_as_free(key_count, lease_count, is_searched):
-    store = LeaseStore()
-    for number in range(1, lease_count + 1):
-        store.grant(LeaseId(number), 60)
-    for number in range(key_count):
-        store.attach(lease_count, b"m%02d" % number)
-    assert all(store.may_have_keys(*keys) for keys in [(b"m00", b""), (b"a", b"m01"), (b"m", b"\0")])
-    free = [(b"m", b""), (b"a", b"m00"), (b"n", b"\0")]
-    assert {store.may_have_keys(*keys) for keys in free} == {not is_searched}

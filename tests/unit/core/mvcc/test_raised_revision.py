@@ -7,9 +7,10 @@ import google_crc32c
 from actcd.actors.peer_transport.page_node import hash_at_revision
 from actcd.cli.data.restore import raise_revision
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.key_encoding import history_key, record_key
+from actcd.core.mvcc.key_encoding import record_key
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import HashKv, hash_compaction_steps, hash_kv
+from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
 from actcd.core.steps import finish
 
 
@@ -37,7 +38,7 @@ def test_a_mark_that_an_older_version_left_is_not_hashed() -> None:
     """Older versions removed no marks, so the store of one member may hold more of them than the others'."""
     store = raised_again()
     expected = hash_kv(store.view(), 0, google_crc32c.extend)
-    store.backend.write([(record_key(1002, 0), b""), (history_key(b"", 1002, 0), b"")])
+    store.backend.write([(record_key(1002, 0), b"")])
     assert hash_kv(Store.open(store.backend).view(), 0, google_crc32c.extend) == expected
 
 
@@ -46,6 +47,13 @@ def test_an_empty_store_is_raised_from_revision_0() -> None:
     backend = MemoryBackend()
     raise_revision(backend, 1000)
     assert Store.open(backend).revision == 1000
+
+
+def test_a_mark_at_the_first_revision_is_indexed_and_has_no_lease() -> None:
+    backend = MemoryBackend()
+    raise_revision(backend, 1)
+    store = Store.open(backend)
+    assert (list(store.attached_keys()), finish(check_integrity_steps(store.view()))) == ([], "")
 
 
 def test_another_member_asks_for_revision_0_only_after_a_compaction_there() -> None:

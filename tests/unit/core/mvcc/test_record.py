@@ -6,16 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actcd.core.apply.range import _piece
-from actcd.core.mvcc.key_encoding import (
-    attached_key,
-    attached_parts,
-    escape,
-    history_key,
-    record_key,
-    record_key_of_history,
-    record_revision,
-    unescape,
-)
+from actcd.core.mvcc.key_encoding import key_of_place, place_of_key, record_key, record_revision
 from actcd.core.mvcc.record import (
     decode_kv,
     encode_deleted,
@@ -23,9 +14,11 @@ from actcd.core.mvcc.record import (
     encode_kv,
     key_of,
     mod_revision_of,
-    succession,
+    numbers_of,
     tagged,
     untagged,
+    valueless_record,
+    without_value,
 )
 from actcd.core.wire.varint import read_varint, signed, varint
 from actcd.proto.kv_pb2 import KeyValue
@@ -47,7 +40,7 @@ KEY_VALUES = st.builds(
 
 
 def _encoded(kv: KeyValue) -> bytes:
-    return encode_kv(kv.key, varint(kv.create_revision), varint(kv.mod_revision), kv.version, kv.value, kv.lease)
+    return encode_kv(kv.key, kv.create_revision, kv.mod_revision, kv.version, kv.value, kv.lease)
 
 
 @given(kv=KEY_VALUES)
@@ -58,8 +51,7 @@ def test_key_values_are_encoded_and_read_as_protobuf_does(kv: KeyValue) -> None:
     assert decode_kv(encoded) == (kv.key, kv.create_revision, kv.mod_revision, kv.version, kv.value, kv.lease)
     assert key_of(encoded) == kv.key
     assert mod_revision_of(encoded) == kv.mod_revision
-    create_revision, version, lease = succession(encoded, kv.key)
-    assert (create_revision, version, lease) == (varint(kv.create_revision), kv.version, kv.lease)
+    assert numbers_of(encoded) == (kv.create_revision, kv.version, kv.lease)
 
 
 def _key_only(kv: KeyValue) -> KeyValue:
@@ -75,6 +67,8 @@ def test_records_are_fields_of_a_response(kv: KeyValue) -> None:
     record = tagged(_encoded(kv))
     assert RangeResponse.FromString(record + record).kvs == [kv, kv]
     assert untagged(record) == _encoded(kv)
+    valueless = valueless_record(kv.key, kv.create_revision, kv.mod_revision, kv.version, kv.lease)
+    assert valueless == without_value(record) == RangeResponse(kvs=[_key_only(kv)]).SerializeToString()
     assert _piece([record, record], keys_only=True) == RangeResponse(kvs=[_key_only(kv)] * 2).SerializeToString()
 
 
@@ -93,25 +87,11 @@ def test_varints_round_trip(number: int) -> None:
     assert (signed(unsigned), end) == (number, len(encoded) + 1)
 
 
-@given(keys=st.lists(st.binary(max_size=6).map(lambda key: key.replace(b"\x55", b"\x00")), min_size=2, max_size=2))
-def test_escaping_keeps_the_order_of_keys_whatever_follows(keys: list[bytes]) -> None:
-    """The history of each key must stay separate, although keys may contain any byte."""
-    one, other = keys
-    assert unescape(escape(one)) == one
-    if one < other:
-        assert history_key(one, 2**64 - 1, 2**32 - 1) < history_key(other, 0, 0)
-
-
-@given(main=st.integers(0, 2**63 - 1), sub=st.integers(0, 2**32 - 1), key=st.binary(min_size=1, max_size=5))
-def test_history_leads_to_the_record(main: int, sub: int, key: bytes) -> None:
-    """Reads at an old revision find the record through the history."""
+@given(main=st.integers(0, 2**63 - 1), sub=st.integers(0, 2**31 - 1))
+def test_revision_and_place_lead_to_the_record(main: int, sub: int) -> None:
+    """The key index names records by these two numbers."""
     record = record_key(main, sub)
-    assert record_key_of_history(history_key(key, main, sub)) == record
+    assert [key_of_place(main, 2 * sub), key_of_place(main, 2 * sub + 1)] == [record, record + b"t"]
+    assert [place_of_key(record), place_of_key(record + b"t")] == [(main, 2 * sub), (main, 2 * sub + 1)]
     assert record_revision(record) == (main, sub, False)
     assert record_revision(record + b"t") == (main, sub, True)
-
-
-@given(lease=st.integers(-(2**63), 2**63 - 1), key=st.binary(min_size=1, max_size=5))
-def test_attachments_round_trip(lease: int, key: bytes) -> None:
-    """Leases find their keys again from these."""
-    assert attached_parts(attached_key(lease, key)) == (lease, key)

@@ -55,7 +55,7 @@ def test_a_random_store_and_its_snapshot_equal_the_plain_count(seed, tmp_path, m
             export(view, path)
             for prefix in (b"", b"/", b"\xff", b"a/"):
                 usage = count(stored_versions(view, prefix), prefix)
-                assert by_name(usage) == counted(view.revisions(), prefix, 3)
+                assert by_name(usage) == counted(view.revisions(), prefix, 3, view.compact_revision)
                 assert count(snapshots.sorted_versions(path, prefix, lambda *_: None), prefix) == usage
 
 

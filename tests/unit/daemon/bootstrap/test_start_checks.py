@@ -7,8 +7,9 @@ import pytest
 
 from actcd.core.membership.lost_data import DIVERGED
 from actcd.core.membership.member import Member
-from actcd.core.mvcc.key_encoding import CURRENT, Bucket, after
-from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK
+from actcd.core.mvcc.index.key_index import KeyIndex
+from actcd.core.mvcc.index.saving import REBUILD_MARK, SAVED_INDEX, encode_index
+from actcd.core.mvcc.key_encoding import Bucket
 from actcd.core.seats.cause import Cause
 from actcd.core.seats.own_step import Begin
 from actcd.core.seats.report import State
@@ -197,10 +198,14 @@ def test_a_start_defragments_the_store_if_that_is_set(monkeypatch):
     assert not unused_bytes
 
 
-def test_a_start_finishes_an_interrupted_rebuild():
-    data = founded()
-    data.backend.write([*((key, None) for key in data.backend.scan_keys(CURRENT, after(CURRENT))), (REBUILD_MARK, b"")])
-    assert len(list(data.start().applier.store.view().range(b"\0", b"\0"))) == 6
+def test_a_start_derives_an_index_again_that_a_check_has_found_wrong():
+    data, wrong = founded(), KeyIndex()
+    wrong.revision = 100
+    data.backend.write([(SAVED_INDEX, data.backend.save_index(encode_index(wrong, -1), 0)), (REBUILD_MARK, b"")])
+    store = data.start().applier.store
+    assert len(store.view().range(b"\0", b"\0")) == 6
+    store.flush()
+    assert (data.backend.get(SAVED_INDEX), data.backend.get(REBUILD_MARK)) == (None, None)
 
 
 def test_applied_entries_count_towards_the_next_snapshot():

@@ -7,7 +7,6 @@ from itertools import count
 import pytest
 
 from actcd.core.auth.rules import ANONYMOUS, AuthInfo, AuthRules, Role, User
-from actcd.core.mvcc.index.past_keys import IDLE_AGES_MAX
 from actcd.core.wire.varint import field
 from actcd.net.rpc import OK, Code
 from actcd.proto.kv_pb2 import KeyValue
@@ -228,23 +227,11 @@ def test_the_cost_of_a_page_depends_on_the_page(monkeypatch, fields, pauses):
     assert read(node, RangeRequest(**A_TO_Z, **fields))[1] == pauses
 
 
-def test_the_keys_of_an_old_revision_are_found_once_for_all_pages(monkeypatch):
-    monkeypatch.setattr("actcd.core.steps.ROWS_PER_STEP", 10)
-    node = FakeNode()
-    node.put(*[b"k%02d" % number for number in range(80)])
-    pages = [RangeRequest(key=key, range_end=b"z", limit=2, revision=41, serializable=True) for key in (b"a", b"k10")]
-    answers, paused = zip(*[read(node, page) for page in pages], strict=True)
-    assert ([RangeResponse.FromString(answer).count for answer in answers], paused) == ([40, 30], (True, False))
-    for _ in range(IDLE_AGES_MAX):
-        node.store.key_index.age()
-    assert read(node, pages[1]) == (answers[1], True)
-
-
 @pytest.mark.parametrize(
     "request_",
     [
         RangeRequest(**A_TO_Z),
-        RangeRequest(**A_TO_Z, keys_only=True),
+        RangeRequest(**A_TO_Z, keys_only=True, sort_target="VALUE", sort_order="ASCEND"),
         RangeRequest(**A_TO_Z, revision=4),
         RangeRequest(**A_TO_Z, limit=1, sort_target="MOD", sort_order="DESCEND"),
         RangeRequest(**A_TO_Z, min_mod_revision=5),
@@ -269,8 +256,6 @@ def test_a_read_of_few_large_values_pauses_and_ignores_later_changes(monkeypatch
     answer, has_paused = read(node, request_)
     monkeypatch.setattr("actcd.core.steps.BYTES_PER_STEP", 1500)
     assert (has_paused, read(limited, request_, change_everything)) == (False, (answer, True))
-    if isinstance(request_, RangeRequest) and request_.keys_only:  # the paused read has not cached its old keys
-        assert [kv.version for kv in RangeResponse.FromString(read(limited, request_)[0]).kvs] == [2, 1, 1, 2, 2]
 
 
 @pytest.mark.parametrize("fields", [{}, {"keys_only": True}])
@@ -315,9 +300,8 @@ SERIALIZABLE_READS = {
 }
 
 
-@pytest.mark.parametrize("counts", [True, False])
 @pytest.mark.parametrize("method", sorted(SERIALIZABLE_READS))
-def test_header_and_data_have_the_same_revision(method: str, counts: bool) -> None:
+def test_header_and_data_have_the_same_revision(method: str) -> None:
     """A client lists keys, then watches from the header's revision on, so no later key may be missing.
 
     The caller's token comes from an entry that this member has yet to apply, after other entries.
@@ -325,8 +309,6 @@ def test_header_and_data_have_the_same_revision(method: str, counts: bool) -> No
     node, call = FakeNode(), FakeCall()
     node.auth = AuthRules(True, 5, {"root": User("root", b"", ("root",))}, {"root": Role("root", ())})
     node.identity = None
-    if not counts:
-        node.store.key_index.frontier = b""
     node.put(b"a1")
     getattr(KvService(node), method)(call, SERIALIZABLE_READS[method].SerializeToString())
     node.put(b"a2")

@@ -97,12 +97,9 @@ def ranged(node: FakeNode, request: RangeRequest) -> RangeResponse:
     ],
     ids=str,
 )
-@pytest.mark.parametrize("counts", [True, False])
-def test_the_parts_form_the_response_of_range(request_: RangeRequest, counts: bool) -> None:
+def test_the_parts_form_the_response_of_range(request_: RangeRequest) -> None:
     """Protobuf's merge must give the same response. Only the last part has header, more and count."""
     node = filled(20)
-    if not counts:
-        node.store.key_index.frontier = b""
     whole = ranged(node, request_)
     parts = finish(node, *begin(node, request_))
     assert merged(parts) == whole

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from random import Random
-from typing import TYPE_CHECKING
 
 import google_crc32c
 import pytest
 
 from actcd.core.errors import Compacted, FutureRevision
 from actcd.core.mvcc.backend import MemoryBackend
-from actcd.core.mvcc.index.predecessors import Predecessors
-from actcd.core.mvcc.key_encoding import Bucket, history_key, record_key
+from actcd.core.mvcc.index.key_index import KeyIndex
+from actcd.core.mvcc.key_encoding import Bucket, record_key
 from actcd.core.mvcc.record import decode_kv
 from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.hashing import (
@@ -26,24 +26,22 @@ from actcd.core.mvcc.watch.history import History
 from actcd.core.mvcc.watch.streams import WatchCreate, Watcher
 from actcd.core.mvcc.watch.watcher_group import WatcherGroup
 from actcd.core.steps import finish
-
-if TYPE_CHECKING:
-    from actcd.core.mvcc.backend import Find
+from tests.support.large_revisions import save_indexes_often
+from tests.support.sources import needs_sources
 
 
 class CountingBackend(MemoryBackend):
-    """Counts look-ups."""
+    """Counts the single records that it reads, and its scans."""
 
-    found_count = 0
+    records_count = scans_count = 0
 
-    def finder(self) -> Find:
-        find = super().finder()
+    def record(self, main, place):
+        self.records_count += 1
+        return super().record(main, place)
 
-        def counted(start: bytes, stop: bytes) -> tuple[bytes, bytes] | None:
-            self.found_count += 1
-            return find(start, stop)
-
-        return counted
+    def scan_keys(self, start, stop):
+        self.scans_count += 1
+        return super().scan_keys(start, stop)
 
 
 class Bench:
@@ -110,21 +108,6 @@ def test_a_tombstone_stays_at_the_compact_revision_and_goes_with_the_next() -> N
     assert bench.stored() == [(4, False)]
 
 
-def test_records_seen_by_the_last_compaction_need_no_look_up() -> None:
-    """A lookup would make LevelDB scan all removed rows, which takes 27 ms after two thousand deletions."""
-    backend = CountingBackend()
-    bench = Bench(backend)
-    bench.put(b"a")
-    bench.delete(b"a")
-    bench.compact(3)
-    bench.finish()
-    bench.put(b"b")
-    backend.found_count = 0
-    bench.compact(4)
-    bench.finish()
-    assert backend.found_count == 0
-
-
 def test_a_tombstone_at_the_compact_revision_stays_though_the_key_came_back_at_once() -> None:
     """One transaction may delete a range and then put one of its keys. The deletion belongs to that revision, too."""
     bench = Bench()
@@ -157,7 +140,7 @@ def test_a_revision_raised_by_a_tool_has_no_events() -> None:
     """A restored store may begin with an empty record at a much higher revision, which watchers must ignore."""
     bench = Bench()
     bench.put(b"a")
-    bench.backend.write([(record_key(1000, 0), b""), (history_key(b"", 1000, 0), b"")])
+    bench.backend.write([(record_key(1000, 0), b"")])
     raised = Bench(bench.backend)
     assert raised.store.revision == 1000
     raised.put(b"a")
@@ -183,17 +166,18 @@ def test_history_is_bounded_by_whole_revisions(monkeypatch) -> None:
 
 
 def test_history_reads_previous_values_only_for_watched_keys() -> None:
-    """The last revision is returned without events, so that the watcher advances. Known predecessors need no search."""
+    """The last revision is returned without events, so that the watcher advances."""
     bench, watchers = Bench(CountingBackend()), WatcherGroup()
     for key in (b"a", b"b") * 3:
         bench.put(key, key)
     watchers.add(Watcher(1, 1, WatchCreate(b"a"), key=b"a", next_revision=2))
     bench.store.flush()
-    for store, searches_count in ((bench.store, 0), (Store.open(bench.backend), 2)):
+    for store in (bench.store, Store.open(bench.backend)):
+        bench.backend.records_count = 0
         history = History(store.view()).revised(2, 10, True, watchers)
         found = [(each.revision, [event.prev_kv is not None for event in each.events]) for each in history]
         assert found == [(2, [False]), (4, [True]), (6, [True]), (7, [])]
-        assert bench.backend.found_count == searches_count
+        assert bench.backend.records_count == 2
 
 
 def test_reads_below_fail_before_anything_is_removed() -> None:
@@ -273,35 +257,55 @@ def test_a_second_compaction_while_one_runs_follows_it() -> None:
 
 
 def test_a_step_is_bounded_even_where_nothing_is_removed(monkeypatch) -> None:
-    """With many new keys and no garbage, a step must not scan all keys while clients wait."""
-    bench = Bench()
-    for number in range(100):
-        bench.put(b"%d" % number)
-    bench.compact(101)
-    monkeypatch.setattr("actcd.core.steps.ROWS_PER_STEP", 20)
-    steps = 1
-    while not bench.store.compaction_step(1000):
-        steps += 1
-    assert steps > 3
-    assert len(bench.stored()) == 100
-
-
-def test_a_step_ends_after_large_values(monkeypatch) -> None:
-    """Requests wait for a step, however few revisions it has read."""
-    monkeypatch.setattr("actcd.core.steps.BYTES_PER_STEP", 200)
+    """After a restart, an interrupted removal passes again all that it has removed, while clients wait."""
     bench = Bench()
     for _ in range(100):
         bench.put(b"a")  # revisions 2 to 101
     bench.compact(101)
-    assert not bench.store.compaction_step(1000)
-    assert 0 < bench.store.compaction.removed_count < 50
+    for main in range(2, 101):
+        bench.store.staging.remove_record(main, 0)
+    bench.store.flush()
+    monkeypatch.setattr("actcd.core.steps.ROWS_PER_STEP", 20)
+    assert [bench.store.compaction_step(1000) for _ in range(5)] == [False] * 4 + [True]
+    assert (bench.store.compaction.scanned_count, bench.store.compaction.removed_count) == (99, 0)
+
+
+def test_the_search_for_deleted_keys_takes_steps_and_passes_blocks_without_any(monkeypatch) -> None:
+    bench, keys = Bench(), [b"%04d" % number for number in range(2000)]
+    transaction = bench.store.transaction()
+    for key in keys:
+        transaction.put(key, b"")
+    transaction.end()
+    bench.compact(2)
+    monkeypatch.setattr("actcd.core.steps.ROWS_PER_STEP", 10)
+    assert (bench.store.compaction_step(1000), bench.store.compaction.scanned_count) == (True, 0)
+    bench.put(keys[0])
+    bench.delete(b"0", b"1")
+    bench.compact(3)
+    scanned_counts = [0]
     while not bench.store.compaction_step(1000):
-        pass
-    assert bench.stored() == [(101, False)]
+        scanned_counts.append(bench.store.compaction.scanned_count)
+    assert 4 <= len(scanned_counts) <= 6
+    assert all(10 <= later - count < 15 for count, later in pairwise(scanned_counts))
+    assert bench.store.key_index.stored_count == len(keys)
 
 
-def test_one_step_looks_for_a_keys_older_version_at_most_once() -> None:
-    """Often a few keys change all the time, and a look-up costs several times as much as a step of the scan."""
+@pytest.mark.parametrize(("limit", "each_count"), [(1, 2), (2, 2), (3, 2), (5, 4), (6, 6)])
+def test_a_step_removes_as_many_revisions_as_its_limit_allows(limit, each_count) -> None:
+    """A deletion removes two in one step: the put, and its own tombstone."""
+    bench = Bench()
+    for key in (b"a", b"b", b"c"):
+        bench.put(key)
+        bench.delete(key)
+    bench.put(b"d")
+    bench.compact(8)
+    for removed_count in range(each_count, 7, each_count):
+        assert bench.store.compaction_step(limit) == (removed_count == 6)
+        assert (bench.store.compaction.removed_count, len(bench.stored())) == (removed_count, 7 - removed_count)
+
+
+def test_a_compaction_reads_no_record() -> None:
+    """So its steps are short whatever the size of the values, also after a restart."""
     bench = Bench(CountingBackend())
     for _ in range(100):
         bench.put(b"a")
@@ -310,22 +314,17 @@ def test_one_step_looks_for_a_keys_older_version_at_most_once() -> None:
         bench.put(b"new%d" % number)
     bench.delete(b"b")
     bench.compact(302)
-    bench = Bench(bench.backend)  # forgets the predecessors
-    counting = bench.backend
-    assert isinstance(counting, CountingBackend)
-    steps = 1
-    while not bench.store.compaction_step(60):
-        steps += 1
-    assert 0 < counting.found_count <= 2 * steps
+    bench = Bench(bench.backend)
+    bench.backend.records_count = bench.backend.scans_count = 0
+    bench.finish()
+    assert (bench.backend.records_count, bench.backend.scans_count) == (0, 0)
     assert bench.stored() == [(main, main == 302) for main in (200, *range(202, 303))]
 
 
-@pytest.mark.parametrize(("count_max", "searches"), [(1000, False), (12, True)])
-def test_known_predecessors_remove_the_same_as_searches(count_max, searches) -> None:
-    """One store knows all or the latest predecessors; the other is opened again before each compaction."""
+def test_a_derived_history_removes_the_same_as_that_of_a_running_store() -> None:
+    """One store is opened again before each compaction."""
     random = Random(1)
-    running, restarted = Bench(CountingBackend()), Bench()
-    running.store.key_index.predecessors = Predecessors(0, count_max)
+    running, restarted = Bench(), Bench()
     for _ in range(8):
         for _ in range(30):
             changes = [(b"%d" % random.randrange(9), random.random() < 0.3) for _ in range(3)]
@@ -342,7 +341,37 @@ def test_known_predecessors_remove_the_same_as_searches(count_max, searches) -> 
             bench.finish()
             bench.store.flush()
         assert list(running.backend.scan(b"a", b"z")) == list(restarted.backend.scan(b"a", b"z"))
-    assert bool(running.backend.found_count) == searches
+
+
+def test_the_marks_are_those_of_etcd() -> None:
+    bench = Bench()
+    bench.put(b"a")
+    bench.compact(2)
+    bench.finish()
+    marks = [bench.store.bucket_get(Bucket.META, name) for name in (b"scheduledCompactRev", b"finishedCompactRev")]
+    assert marks == [(2).to_bytes(8, "big") + b"_" + bytes(8)] * 2
+
+
+@needs_sources
+@pytest.mark.parametrize("restarts", [False, True])
+def test_neighbouring_deleted_keys_leave_the_index_together(restarts, monkeypatch) -> None:
+    """Each removal copies the block. A start removes the keys that its saved index still has."""
+    save_indexes_often(monkeypatch, 0)
+    bench, counts, remove_at = Bench(), [], KeyIndex.remove_at
+    for number in range(8):
+        bench.put(b"%d" % number)
+    bench.store.save_index()
+    bench.delete(b"1", b"4")
+    bench.delete(b"5", b"9")
+    bench.put(b"0")
+    bench.compact(bench.store.revision)
+    monkeypatch.setattr(KeyIndex, "remove_at", lambda *given: counts.append(given[2]) or remove_at(*given))
+    bench.finish()
+    if restarts:
+        bench.store.flush()
+        counts.clear()
+        Store.open(bench.backend)
+    assert counts == [3 + restarts, 3]
 
 
 def test_the_revision_is_at_least_the_compact_revision() -> None:
@@ -364,25 +393,6 @@ def test_index_and_term_survive_even_without_a_change() -> None:
     bench.store.flush()
     again = Bench(bench.backend).store
     assert (again.applied_index, again.applied_term, again.revision) == (12, 3, 1)
-
-
-def test_ranks_are_exact_while_keys_come_and_go_at_their_frontier() -> None:
-    """A key is counted either when it changes or when the scan reaches it, never twice."""
-    bench = Bench()
-    for key in (b"a", b"b", b"c"):
-        bench.put(key)
-    store = bench.store
-    assert not store.build_key_index_step(1)
-    bench.put(b"a\x00")
-    assert not store.build_key_index_step(1)
-    bench.delete(b"a")
-    bench.delete(b"c")
-    while not store.build_key_index_step(1):
-        pass
-    assert store.key_index.live_keys is not None
-    assert store.view().count(b"\x00", b"\x00") == 2
-    assert store.view().count(b"a\x00", b"") == 1
-    assert store.view().count(b"b", b"a") == 0
 
 
 def test_hash_kv_does_not_depend_on_the_progress_of_the_removal() -> None:

@@ -1,4 +1,4 @@
-"""A store of the first layout, and a mixed one, are converted when they are opened."""
+"""Stores of the first and second layout, and mixed ones, are converted when they are opened."""
 
 import errno
 import os
@@ -12,9 +12,11 @@ import pytest
 from actcd.cli.tools.offline import locate_store, open_store
 from actcd.cli.tools.output import ProgressLine
 from actcd.core.mvcc.data_size import size_of_record
-from actcd.core.mvcc.key_encoding import APPLIED_INDEX, CURRENT, HISTORY, RECORDS, attached_key
-from actcd.core.mvcc.upkeep.rebuild import REBUILD_MARK, needs_rebuild
-from actcd.storage import first_layout, plyvel
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, place_of_key
+from actcd.core.mvcc.store import Store
+from actcd.files.filesystem import DISK
+from actcd.storage import plyvel
+from actcd.storage.conversion import first_layout
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_opening import opening_bytes
 from actcd.storage.records.index import BYTES_PER_FRAME
@@ -22,14 +24,26 @@ from actcd.storage.records.segment import segment_path
 from actcd.storage.schema import VERSION_KEY, StorageError, is_unfinished
 from tests.support.first_layout import (
     INTACT,
+    contents_in,
     expect_converted,
-    records_in,
     version,
     write_first_layout,
     write_mixed,
 )
+from tests.support.second_layout import (
+    ATTACHED,
+    HISTORY,
+    LIVE,
+    REBUILD_MARK,
+    SECOND_LAYOUTS,
+    write_empty,
+    write_half_compacted,
+    write_second_layout,
+)
 
-each_store = pytest.mark.parametrize("write", [write_first_layout, write_mixed])
+each_copied_store = pytest.mark.parametrize("write", [write_first_layout, write_mixed])
+each_layout = pytest.mark.parametrize("write", [write_first_layout, write_mixed, write_second_layout])
+each_store = pytest.mark.parametrize("write", [write_first_layout, write_mixed, *SECOND_LAYOUTS])
 each_mark = pytest.mark.parametrize("marks", [{}, {VERSION_KEY: b"2", first_layout.CHECK_MARK: b""}])
 NO_SPACE = "has no space to convert it. No data was lost. Make 4[0-2] MB free"
 
@@ -39,6 +53,10 @@ def files_of(folder):
     return {path: path.read_bytes() for path in paths}
 
 
+def records_in(rows):
+    return {at: kv for at, kv in rows.items() if at.startswith(RECORDS)}
+
+
 def rows_of(folder):
     with plyvel.DB(str(folder)) as database:
         return dict(database)
@@ -46,24 +64,24 @@ def rows_of(folder):
 
 @each_store
 def test_a_store_is_converted_once(tmp_path, write):
-    records = write(tmp_path, INTACT | {attached_key(9, b"a"): b""})
+    records = write(tmp_path)
+    with plyvel.DB(str(tmp_path)) as database:
+        database.put(ATTACHED + (9).to_bytes(8) + b"a", b"")
     for is_first in (True, False):
         with closing(open_leveldb(tmp_path, on_trial=True)) as backend:
             assert backend.needs_conversion == is_first
             backend.accept()
-            assert not needs_rebuild(backend)
+            assert not backend.needs_conversion
     expect_converted(tmp_path, records)
 
 
 @each_mark
-@pytest.mark.parametrize(
-    "spaces", [[RECORDS], [HISTORY], [CURRENT], [RECORDS, HISTORY], [RECORDS, CURRENT], [HISTORY, CURRENT]]
-)
+@pytest.mark.parametrize("spaces", [[RECORDS], [HISTORY], [LIVE], [RECORDS, HISTORY], [RECORDS, LIVE], [HISTORY, LIVE]])
 def test_deleted_rows_that_have_come_back_are_removed(tmp_path, spaces, marks):
     """A deleted key must not come back, neither to clients nor to members that take a snapshot."""
     revived = {at: value for at, value in version(b"gone", 7, live=True).items() if at[:1] in spaces}
     write_first_layout(tmp_path, INTACT | revived | marks)
-    expect_converted(tmp_path, records_in(INTACT))
+    expect_converted(tmp_path, contents_in(INTACT))
     assert first_layout.CHECK_MARK not in rows_of(tmp_path)
 
 
@@ -71,7 +89,7 @@ def test_deleted_rows_that_have_come_back_are_removed(tmp_path, spaces, marks):
 def test_only_rows_that_are_older_than_the_record_log_are_records(tmp_path, revision, is_kept):
     more = version(b"e", revision, live=True)
     records = write_mixed(tmp_path, INTACT | more)
-    assert (records_in(more).items() <= records.items()) == is_kept
+    assert (contents_in(more).items() <= records.items()) == is_kept
     expect_converted(tmp_path, records)
 
 
@@ -88,34 +106,36 @@ def test_an_interrupted_installation_of_a_snapshot_is_noticed_before_and_after_t
         assert is_unfinished(backend)
 
 
-@each_store
+@each_layout
 def test_a_refused_start_changes_no_file(tmp_path, write):
     write(tmp_path)
     before = files_of(tmp_path)
     with closing(open_leveldb(tmp_path, on_trial=True)) as backend:
-        assert backend.get(APPLIED_INDEX) == INTACT[APPLIED_INDEX]
+        assert (backend.get(APPLIED_INDEX), is_unfinished(backend)) == (INTACT[APPLIED_INDEX], False)
     assert files_of(tmp_path) == before
 
 
-@each_store
+@each_layout
 def test_a_command_that_reads_changes_no_file_even_after_an_interrupted_conversion(tmp_path, write):
     records = write(tmp_path)
     (tmp_path / "records").mkdir(exist_ok=True)
     for number in (2, 3):
-        segment_path(tmp_path / "records", number, 2).write_bytes(b"a part")
+        segment_path(tmp_path / "records", number, 1 if write is write_second_layout else 2).write_bytes(b"a part")
     before = files_of(tmp_path)
     with open_store(locate_store(tmp_path), ProgressLine()) as store:
-        assert {RECORDS + at: kv for at, kv in store.view().revisions()} == records
+        assert {RECORDS + at: kv for at, kv in store.view().revisions()} == records_in(records)
     assert files_of(tmp_path) == before
 
 
-@each_store
+@each_copied_store
 def test_the_conversion_begins_only_if_the_disk_has_room_for_the_records(tmp_path, write, monkeypatch):
     def free_bytes(folder):
         return opening_bytes(folder) + records_bytes - missing_bytes
 
     records = write(tmp_path)
-    records_bytes = sum(size_of_record(at, kv) + BYTES_PER_FRAME for at, kv in records_in(INTACT).items())
+    records_bytes = sum(
+        size_of_record(place_of_key(at)[1], len(kv)) + BYTES_PER_FRAME for at, kv in records_in(INTACT).items()
+    )
     monkeypatch.setattr(first_layout, "DISK", SimpleNamespace(free_bytes=free_bytes))
     missing_bytes = 1
     with pytest.raises(StorageError, match=NO_SPACE):
@@ -123,6 +143,49 @@ def test_the_conversion_begins_only_if_the_disk_has_room_for_the_records(tmp_pat
     assert (INTACT | {VERSION_KEY: b"2" if write is write_mixed else b"1"}).items() <= rows_of(tmp_path).items()
     missing_bytes = 0
     expect_converted(tmp_path, records)
+
+
+def test_an_empty_store_does_not_seem_unfinished(tmp_path):
+    write_empty(tmp_path)
+    with closing(open_leveldb(tmp_path, on_trial=True)) as backend:
+        assert not is_unfinished(backend)
+
+
+def test_the_conversion_of_the_second_layout_writes_no_record_file(tmp_path, monkeypatch):
+    def record_files():
+        return {path: (path.stat().st_ino, path.stat().st_mtime_ns) for path in tmp_path.glob("records/*")}
+
+    monkeypatch.setattr("actcd.storage.conversion.second_layout._MARKS_AT_A_TIME", 7)
+    contents, before = write_second_layout(tmp_path), record_files()
+    expect_converted(tmp_path, contents)
+    assert len(before) > 4
+    assert record_files() == before
+
+
+def test_the_conversion_of_the_second_layout_writes_nothing_to_the_old_database(tmp_path, monkeypatch):
+    """Such a write may need the room for a merge of its large tables."""
+    contents = write_second_layout(tmp_path)
+    monkeypatch.setattr(DISK, "free_bytes", lambda _: 0)
+    expect_converted(tmp_path, contents)
+
+
+def test_a_compaction_that_was_running_ends_with_the_same_records(tmp_path):
+    begun, finished = write_half_compacted(tmp_path / "begun"), write_second_layout(tmp_path / "finished")
+    assert records_in(begun).keys() > records_in(finished).keys()
+    with closing(Store.open(open_leveldb(tmp_path / "begun"))) as store:
+        while not store.compaction_step(1):
+            pass
+        assert {RECORDS + at: kv for at, kv in store.view().revisions()} == records_in(finished)
+
+
+def test_only_a_full_disk_leads_to_the_advice_to_free_space(tmp_path, monkeypatch):
+    def failing(*_arguments):
+        raise OSError(errno.EIO, os.strerror(errno.EIO))
+
+    write_second_layout(tmp_path)
+    monkeypatch.setattr("actcd.storage.leveldb_opening.begin_replacement", failing)
+    with pytest.raises(OSError, match="Input/output error"):
+        open_leveldb(tmp_path)
 
 
 def test_a_copy_that_fills_the_disk_frees_its_space(tmp_path, monkeypatch):
@@ -140,7 +203,7 @@ def test_a_copy_that_fills_the_disk_frees_its_space(tmp_path, monkeypatch):
 @each_store
 def test_a_full_disk_at_any_write_leaves_a_whole_store(tmp_path, write, monkeypatch):
     """LevelDB's own writes fail in tests/disks/."""
-    monkeypatch.setattr("actcd.core.mvcc.upkeep.rebuild.BATCH_SIZE_BYTES", 100)
+    monkeypatch.setattr("actcd.core.mvcc.backend.BATCH_SIZE_BYTES", 100)
 
     def failing(call, calls, failing_number):
         def changed(*arguments, **options):
@@ -165,5 +228,5 @@ def test_a_full_disk_at_any_write_leaves_a_whole_store(tmp_path, write, monkeypa
         expect_converted(folder, records)
         if next(calls) <= number:
             break
-    assert len([text for text in errors if re.search(NO_SPACE, text)]) > 10
+    assert len([text for text in errors if re.search(NO_SPACE, text)]) > (3 if write in SECOND_LAYOUTS else 10)
     assert all("space" in text for text in errors)

@@ -1,0 +1,1 @@
+"""Converts the stores of earlier releases when they are opened. No other module knows their layouts."""
