@@ -68,13 +68,14 @@ def test_overwrites_of_a_nearly_full_store_raise_no_alarm(share, volume_mib, tmp
 def test_long_keys_that_fill_the_disk_are_warned_of_before_a_write_is_refused(tmp_path):
     shape, count = Shape(1000, 0, is_leased=True), 0
     server = Server(actcd(), tmp_path, {"quota-backend-bytes": 128 * MIB})
-    with small_disk(server.data_dir, 497 * MIB), running(server):
+    with small_disk(server.data_dir, 400 * MIB), running(server):
         with Client(server.endpoint, timeout=PATIENCE_S) as client:
             shape.grant(client)
             while not events(server):
                 shape.write(client, range(count, count := count + 1000))
                 time.sleep(0.1)  # the free space is measured on each tick
             assert server.metric("actcd_disk_missing_bytes") > 0
+            assert count > shape.count_in(32 * MIB), "an almost empty store causes no warning"
             shape.write(client, range(count, 11 * count // 10))
             assert events(server) == ["disk-filling"]
             with pytest.raises(NoSpace):
