@@ -63,8 +63,7 @@ if TYPE_CHECKING:
 READY_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 120.0
 OPEN_FILES_MIN = 8192
-"""Nodes share the program's limit of open files.  macOS' default of 256 is too low for a cluster and its clients.
-Clients leave a tenth of the limit free, which must suffice for the 500 tables that a store keeps open."""
+"""Nodes share the program's limit of open files.  macOS' default of 256 is too low for a cluster and its clients."""
 
 QUICK: Mapping[str, object] = {"heartbeat-interval": 50, "election-timeout": 500, "log-level": "error"}
 """Settings for test suites: short elections, and few log messages."""

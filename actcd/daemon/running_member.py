@@ -119,7 +119,6 @@ class RunningMember:
         self._logger.info("stopping", signal=signal)
         stop_serving(self._node, patient=patient)
         self.ticker.stop()
-        self._node.cancel_store_jobs()
         self._host.stop()
         self._resources.close()
         self._logger.info("stopped")

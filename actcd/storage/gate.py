@@ -1,18 +1,14 @@
-"""Counts the threads that are inside LevelDB, because closing it under one of them would crash the process."""
+"""Counts the threads that change the store's files, so that its closing can wait for them."""
 
 from __future__ import annotations
 
 from threading import Condition, Lock
-from typing import TYPE_CHECKING
 
 from actcd.core.mvcc.backend import JobCancelled
 
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
 
 class Gate:
-    """A context manager around each use of the database on a worker. Uses may be nested."""
+    """A context manager around each such job. Uses may be nested."""
 
     def __init__(self) -> None:
         self._lock = Lock()
@@ -40,9 +36,3 @@ class Gate:
             self._is_closed = True
             while self._count:
                 self._left.wait()
-
-    def run_alone(self, work: Callable[[], None]) -> None:
-        """Call *work* if no thread is inside, and keep all out until it returns."""
-        with self._lock:
-            if not self._count:
-                work()

@@ -8,7 +8,8 @@ import re
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final
 
-from actcd.files.errors import error_text
+from actcd.files.errors import DISK_FULL_ERRNOS, error_text
+from actcd.files.status import files_in
 from actcd.files.streams import read_file
 from actcd.storage import plyvel
 from actcd.storage.leveldb_files import live_files
@@ -26,43 +27,43 @@ _FAILED_CALL: Final = re.compile(r"(?:IO error|NotFound): (?:lock )?(.*): ([^:]*
 
 @contextmanager
 def store_errors(directory: Path) -> Iterator[None]:
-    """Let LevelDB's errors leave this context as the result of store_error()."""
+    """Let LevelDB's errors leave this context as OSError if the disk is full, and otherwise as StorageError."""
     try:
         yield
     except plyvel.Error as error:
-        failure = store_error(error, directory)
-        raise failure from failure.__cause__
+        reason = _LASTING_PATH.sub(lambda _: str(directory), " ".join(map(os.fsdecode, error.args)))
+        numbers = {os.strerror(number): number for number in errno.errorcode}
+        if (call := _FAILED_CALL.fullmatch(reason)) and call[2] in numbers:
+            cause = OSError(numbers[call[2]], call[2], call[1])
+            if cause.errno in DISK_FULL_ERRNOS:
+                raise cause from None
+            raise unusable(cause) from cause
+        expect_intact_tables(directory)  # LevelDB does not say which one is damaged
+        if isinstance(error, plyvel.CorruptionError):
+            raise DamagedStore(f"the store in {directory} is damaged: {reason}. Restore it from a snapshot") from None
+        raise StorageError(f"the store in {directory} cannot be used: {reason}") from None
 
 
-def store_error(error: Exception, directory: Path) -> StorageError:
-    """Return the error for the operator. The cause of a failed system call is an OSError.
-
-    LevelDB does not say which table is damaged, so this may read all of them.
-    """
-    reason = _LASTING_PATH.sub(lambda _: str(directory), " ".join(map(os.fsdecode, error.args)))
-    numbers = {os.strerror(number): number for number in errno.errorcode}
-    if (call := _FAILED_CALL.fullmatch(reason)) and call[2] in numbers:
-        return _failed(OSError(numbers[call[2]], call[2], call[1]))
+def expect_intact_tables(directory: Path) -> None:
+    """Read the tables in the MANIFEST, and raise StorageError for a bad one. LevelDB may be merging them."""
     try:
         table = _damaged_table(directory)
     except OSError as unreadable:
-        return _failed(unreadable)
+        raise unusable(unreadable) from unreadable
     if table is not None:
-        return damaged(table, "does not match its checksums")
-    if isinstance(error, plyvel.CorruptionError):
-        return DamagedStore(f"the store in {directory} is damaged: {reason}. Restore it from a snapshot")
-    return StorageError(f"the store in {directory} cannot be used: {reason}")
+        raise damaged(table, "does not match its checksums") from None
 
 
-def _failed(cause: OSError) -> StorageError:
-    failure = StorageError(f"the store cannot use {error_text(cause)}")
-    failure.__cause__ = cause
-    return failure
+def disk_full(directory: Path) -> OSError:
+    return OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(directory))
+
+
+def unusable(cause: OSError) -> StorageError:
+    return StorageError(f"the store cannot use {error_text(cause)}")
 
 
 def _damaged_table(directory: Path) -> Path | None:
-    """Search the tables in the MANIFEST. LevelDB may still be writing others, and deleting merged ones."""
-    for manifest in directory.glob("MANIFEST-*"):  # hides errors: the caller is reporting one
+    for manifest in files_in(directory, "MANIFEST-*"):
         with suppress(LookupError):
             for number in live_files(manifest)[1].table_sizes:
                 with suppress(FileNotFoundError):

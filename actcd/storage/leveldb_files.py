@@ -8,6 +8,7 @@ fields, which change the set of files.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from io import BytesIO
 from struct import Struct
 from typing import TYPE_CHECKING, BinaryIO, Final
@@ -25,12 +26,11 @@ BATCH_HEADER: Final = Struct("<QI")
 """The sequence number of a batch's first row, and the number of its rows."""
 
 _BLOCK_SIZE_BYTES: Final = 32768
-_HEADER_SIZE_BYTES: Final = 7
+RECORD_HEADER_BYTES: Final = 7
 _FULL, _FIRST, _MIDDLE, _LAST = 1, 2, 3, 4
 _MASK_DELTA: Final = 0xA282EAD8
 _HEADER: Final = Struct("<IHB")
 
-_LAST_LEVEL: Final = 6
 _LOG_NUMBER: Final = 2
 _NEXT_FILE: Final = 3
 _LAST_SEQUENCE: Final = 4
@@ -79,6 +79,20 @@ def logs_in(directory: Path) -> list[Path]:
     return sorted([path for path in files_in(directory, "*.log") if path.stem.isdigit()], key=lambda it: int(it.stem))
 
 
+def tables_in(directory: Path) -> list[Path]:
+    return [path for path in files_in(directory, "*.ldb") if path.stem.isdecimal()]
+
+
+def files_bytes(directory: Path, *patterns: str) -> int:
+    """Return the size of the files that match one of the *patterns*. LevelDB may delete some meanwhile."""
+    size_bytes = 0
+    for pattern in patterns:
+        for path in files_in(directory, pattern):
+            with suppress(FileNotFoundError):
+                size_bytes += path.stat().st_size
+    return size_bytes
+
+
 def intact_records(log: bytes) -> Iterator[tuple[bytes, int]]:
     """Yield each complete record with the offset of its end, up to the first invalid fragment."""
     return _read_records(BytesIO(log))
@@ -89,14 +103,14 @@ def _read_records(file: BinaryIO) -> Iterator[tuple[bytes, int]]:
     fragments: list[bytes] = []
     while block := file.read(_BLOCK_SIZE_BYTES):
         at = 0
-        while at + _HEADER_SIZE_BYTES <= len(block):
+        while at + RECORD_HEADER_BYTES <= len(block):
             crc, size, kind = _HEADER.unpack_from(block, at)
-            end = at + _HEADER_SIZE_BYTES + size
+            end = at + RECORD_HEADER_BYTES + size
             if end > len(block) or kind not in ((_MIDDLE, _LAST) if fragments else (_FULL, _FIRST)):
                 return
-            if masked(crc32c.checksum(block[at + _HEADER_SIZE_BYTES - 1 : end])) != crc:
+            if masked(crc32c.checksum(block[at + RECORD_HEADER_BYTES - 1 : end])) != crc:
                 return
-            fragments.append(block[at + _HEADER_SIZE_BYTES : end])
+            fragments.append(block[at + RECORD_HEADER_BYTES : end])
             at = end
             if kind in {_FULL, _LAST}:
                 yield b"".join(fragments), offset + end
@@ -106,7 +120,7 @@ def _read_records(file: BinaryIO) -> Iterator[tuple[bytes, int]]:
 
 def as_log(record: bytes) -> bytes:
     """Return the contents of a file with this one *record*."""
-    size = _BLOCK_SIZE_BYTES - _HEADER_SIZE_BYTES
+    size = _BLOCK_SIZE_BYTES - RECORD_HEADER_BYTES
     blocks: list[bytes] = []
     for at in range(0, len(record), size):
         fragment, is_last = record[at : at + size], at + size >= len(record)
@@ -142,14 +156,9 @@ def named_tables(manifest: Path) -> set[int]:
     return named
 
 
-def manifest_of(table_numbers: range, table_bytes: int) -> bytes:
-    """Return the MANIFEST of a database with these tables in its last level, where LevelDB never merges them."""
-    fields = [bytes([_LOG_NUMBER, 0, _LAST_SEQUENCE, 0, _NEXT_FILE]) + varint(table_numbers.stop)]
-    for number in table_numbers:
-        key = number.to_bytes(4, "big") + bytes(8)  # with a sequence number
-        bounds = 2 * (varint(len(key)) + key)
-        fields.append(bytes([_NEW_TABLE, _LAST_LEVEL]) + varint(number) + varint(table_bytes) + bounds)
-    return as_log(b"".join(fields))
+def empty_manifest(next_number: int) -> bytes:
+    """Return the MANIFEST of an empty database whose files will have the numbers from *next_number* on."""
+    return as_log(bytes([_LOG_NUMBER, 0, _LAST_SEQUENCE, 0, _NEXT_FILE]) + varint(next_number))
 
 
 def _numbers(record: bytes, at: int, parts: str) -> tuple[list[int], int]:

@@ -18,13 +18,6 @@ _HANDLES_BYTES: Final = 40
 _UNCOMPRESSED: Final = b"\0"
 
 
-def empty_table() -> bytes:
-    """Return a table without rows. Its only block serves as both indexes."""
-    rows = bytes(4) + (1).to_bytes(4, "little")  # one restart point, at the offset 0
-    block, handle = rows + _UNCOMPRESSED, bytes([0, len(rows)])
-    return block + _checksum(block) + (2 * handle).ljust(_HANDLES_BYTES, b"\0") + _MAGIC
-
-
 def is_intact(table: bytes) -> bool:
     """Return whether the index and the data blocks of *table* match their checksums."""
     footer = table[-_HANDLES_BYTES - len(_MAGIC) :]

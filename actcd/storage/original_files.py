@@ -16,13 +16,13 @@ from typing import TYPE_CHECKING, Final
 from actcd.files.datasync import sync_path
 from actcd.files.status import exists, files_in, is_folder
 from actcd.files.streams import open_file, read_file
-from actcd.storage.hard_links import FOLDER_NAME
 from actcd.storage.leveldb_repair import replace_file
-from actcd.storage.listing import TABLE_SUFFIX
 
 if TYPE_CHECKING:
     from pathlib import Path
 
+FOLDER_NAME: Final = "second-names"
+"""The folder with the hard links."""
 _CURRENT: Final = "CURRENT"
 _WITHOUT_DATA: Final = frozenset({"LOCK", "LOG", "LOG.old", FOLDER_NAME})
 
@@ -40,7 +40,7 @@ class OriginalFiles:
         self._existed = exists(directory)
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         self._names = self._names_now()
-        self._tables = [name for name in self._names if name.endswith(TABLE_SUFFIX)]
+        self._tables = [name for name in self._names if name.endswith(".ldb")]
         self._contents = {
             name: read_file(directory / name) for name in self._names if name == _CURRENT or name.endswith(".log")
         }

@@ -1,7 +1,7 @@
 """Pauses for background work that needs the GIL, so that it does not delay requests.
 
-The loop releases the GIL for each system call and each call of LevelDB. A busy thread takes it then, and keeps it for
-much longer than the call takes. So the loop runs at its normal speed only while the other threads sleep.
+The loop releases the GIL for each system call. A busy thread takes it then, and keeps it for much longer than the call
+takes. So the loop runs at its normal speed only while the other threads sleep.
 """
 
 from __future__ import annotations

@@ -65,7 +65,6 @@ class SnapshotInstall:
         self._logger.info("applying a snapshot from the leader", index=metadata.index, term=metadata.term)
         self.is_running = True
         self._subscribers.freeze()
-        self._applier.store.backend.is_being_replaced = True
         self._writer.sync(partial(self._replace, message))  # a batch that is being written has to finish first
 
     def _replace(self, message: InstallSnapshot) -> None:
@@ -83,7 +82,6 @@ class SnapshotInstall:
         index = metadata.index
         leases_before = set(applier.leases.ids)
         applier.store.frozen = None
-        applier.store.backend.is_being_replaced = False
         applier.restart(message.snapshot.data, store)
         assert store.applied_index >= index, (store.applied_index, index)
         self.is_running = False

@@ -64,7 +64,7 @@ class Machine:
         """The raft index of each call of discard_received."""
         self.journal: list[Any] = []
         self.raft, self.wal, self.worker = FakeMailbox(self.journal), FakeMailbox(self.journal), FakeMailbox()
-        self.defragmenter, self.janitor, self.writer = FakeMailbox(), FakeMailbox(), FakeMailbox()
+        self.defragmenter, self.writer = FakeMailbox(), FakeMailbox()
         self.listener = FakeMailbox(self.journal)
         self.actor = self.dispatcher.spawn(
             ApplyActor,
@@ -72,7 +72,6 @@ class Machine:
             wal=self.wal,
             worker=self.worker,
             defragmenter=self.defragmenter,
-            janitor=self.janitor,
             writer=self.writer,
             later=self.dispatcher.later,
             clock=self.dispatcher.clock,
@@ -114,8 +113,8 @@ class Machine:
         return [message for message in self.journal if type(message) is kind]
 
     def work(self) -> None:
-        """Run the jobs of the worker and the janitor, and deliver their results."""
-        for work in cast("list[Work]", [*self.writer.take(), *self.worker.take(), *self.janitor.take()]):
+        """Run the jobs of the writer and the worker, and deliver their results."""
+        for work in cast("list[Work]", [*self.writer.take(), *self.worker.take()]):
             work.reply_to.tell(Reply(work.token, work.job()))
         self.dispatcher.run()
 

@@ -65,10 +65,8 @@ def test_a_crowd_of_lists_is_answered_with_few_views_and_delays_no_short_one(bac
 def test_a_list_that_began_before_its_view_was_pinned_outlasts_a_reopening(backend, revision):
     reading = Reading(backend, 2.0)
     call = reading.list(revision=revision)
-    backend.has_failed = True
-    backend.prepare_reopen()
-    backend.reopen()
-    assert not backend.has_failed
+    backend._leveldb.close()
+    backend.write([])
     assert not call.done
     reading.finish()
     assert keys_count(call) == (19 if revision else 20)

@@ -12,8 +12,7 @@ import structlog
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
 from actcd.daemon.process.call_crashes import CallCrashes
 from actcd.net import supervision
-from actcd.storage import plyvel
-from actcd.storage.schema import DamagedRecord
+from actcd.storage.schema import DamagedRecord, StorageError
 
 
 def broken(*_):
@@ -70,7 +69,7 @@ def test_each_crash_is_counted_and_logged_and_damage_of_the_store_is_fatal(monke
     crashes = CallCrashes(structlog.stdlib.BoundLogger(None, [log], {}), fatal.append)
     for _ in range(6):
         crashes.note(ValueError("a password"))
-    damage = [DamagedRecord("x"), plyvel.CorruptionError("x"), OSError(errno.EIO, "x")]
+    damage = [DamagedRecord("x"), StorageError("x"), OSError(errno.EIO, "x")]
     for error in damage:
         crashes.note(error)
     assert [line["total_count"] for line in log.entries] == [1, 2, 3, 4, 5, 6]

@@ -3,7 +3,6 @@
 import ctypes
 import tempfile
 from functools import partial
-from pathlib import Path
 
 import actcd.daemon.process.run  # first, for the compiled modules
 
@@ -20,26 +19,24 @@ from actcd.cli.cluster import asking
 from actcd.core.mvcc.index import saving
 from actcd.daemon import server
 from actcd.files import filesystem
-from actcd.storage import bookkeeping, leveldb_batch_writer, merge_plan
+from actcd.storage import leveldb_rows
 from actcd.wal.segment import SEGMENT_SIZE_BYTES
 from tests.e2e import forked
 
 SEGMENT_BYTES = 256 << 10
 UNSAVED_BYTES_MIN = 1 << 20
 """A running member saves its index after about 500 changes, and a stop after 60."""
+GARBAGE_BYTES_MIN = 8000
 
 
 def run(arguments, environment, log, errors):
-    preallocate, merges, begin = filesystem.preallocate, upkeep.merges, bookkeeping.Bookkeeping.begin_attempt
+    preallocate, merges = filesystem.preallocate, upkeep.merges
     server.BootstrapEnv = partial(server.BootstrapEnv, segment_size_bytes=SEGMENT_BYTES)
     filesystem.preallocate = lambda file, size: preallocate(file, SEGMENT_BYTES if size == SEGMENT_SIZE_BYTES else size)
-    maintain.ROUND_S, asking.ROUNDS_APART_S, bookkeeping.SYNC_S_MAX = 0.25, 0.05, 60.0
+    maintain.ROUND_S, asking.ROUNDS_APART_S = 0.25, 0.05
     upkeep.merges = lambda timeline, now_ms: merges(timeline, now_ms + 3 * upkeep.MINUTE_MS)
-    leveldb_batch_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 4000
+    leveldb_rows.GARBAGE_BYTES_MIN = GARBAGE_BYTES_MIN
     saving.UNSAVED_BYTES_MIN = UNSAVED_BYTES_MIN
-    renewal = Path(environment["SWEEP_RENEWAL"])
-    bookkeeping.Bookkeeping.fullness = lambda _: float(renewal.exists())
-    bookkeeping.Bookkeeping.begin_attempt = lambda self: (begin(self), renewal.unlink(missing_ok=True))[0]
     tempfile.tempdir = environment["TMPDIR"]
     if environment["SWEEP_DISK"]:
         ctypes.CDLL(None).watch_disk(environment["SWEEP_DISK"].encode(), environment["SWEEP_ADDRESS"].encode())

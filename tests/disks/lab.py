@@ -129,8 +129,6 @@ class Member(Server):
 class Lab:
     def __init__(self, folder):
         self.folder, self.root, self.safe = folder, folder / "disk", folder / "safe"
-        self.renewal = self.safe / "renewal"
-        """Members reopen LevelDB when this file exists."""
         for each in (self.root / "tmp", self.root / "volume", self.safe / "tmp"):
             each.mkdir(parents=True)
         self.disk, self.processes, self._numbers = Disk(self.root), [], count()
@@ -163,7 +161,6 @@ class Lab:
             "PATH": os.environ["PATH"],
             "SWEEP_ADDRESS": str(self.disk.address),
             "SWEEP_DISK": "" if is_spared else str(self.root),
-            "SWEEP_RENEWAL": str(self.renewal),
             "TMPDIR": str((self.safe if is_spared else self.root) / "tmp"),
         }
         self.processes.append(Process(words, environment, self.safe / f"{next(self._numbers)}.out"))

@@ -1,5 +1,6 @@
 """Operations in which one call fails, or kills its process: the choice of these points, and those of members."""
 
+import os
 import re
 import shutil
 import signal
@@ -11,6 +12,7 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
 from actcd.core.mvcc.index.saving import REBUILD_MARK
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.leveldb_rows import BOOKKEEPING_BYTES_MAX
 from tests.disks.disk import Point
 from tests.disks.lab import Failed, until
 from tests.disks.oracle import LEASE, Scenario, encoded
@@ -274,8 +276,21 @@ class Renewal(Running):
     def work(self, member):
         (old,) = member.data_dir.glob("member/db/MANIFEST-*")
         self.history.write(member, 2, 100)
-        self.lab.renewal.touch()
+        os.truncate(old.with_name("LOG"), 2 * BOOKKEEPING_BYTES_MAX)
         self.wait(lambda: not old.exists())
+        self.history.write(member)
+
+
+class Merge(Running):
+    """Deleted rows make LevelDB's files too large."""
+
+    wanted = "/db"
+
+    def work(self, member):
+        tables = set(member.data_dir.glob("member/db/*.ldb"))
+        for method, field in (("add", "name"), ("delete", "role")):
+            member.call(f"auth/role/{method}", **{field: "r" * 10_000})
+        self.wait(lambda: not any(table.exists() for table in tables))
         self.history.write(member)
 
 
@@ -378,4 +393,4 @@ class SeatRestoresOnStart(RestoreOnStart):
 
 ALL = (FirstStart, Restart, Replay, ForceNewCluster, Stop, Rotation, Defrag, LargeDeletion, Rebuild, Conversion)
 ALL += (SecondConversion, SaveIndex, SaveIndexAtStop)
-ALL += (Renewal, ReceiveSnapshot, ScheduledBackup, InstallRestored, RestoreOnStart, SeatRestoresOnStart)
+ALL += (Renewal, Merge, ReceiveSnapshot, ScheduledBackup, InstallRestored, RestoreOnStart, SeatRestoresOnStart)

@@ -75,7 +75,7 @@ class History:
         while not self.store.compaction_step(1000):
             pass
         self.flush()
-        self.store.backend.compact(b"r", b"s")
+        self.store.backend.compact()
 
     def kill(self):
         self.views = []

@@ -71,8 +71,7 @@ class SimBackend(MemoryBackend):
     """
 
     views_hold_snapshots = False
-    """Whether views use LevelDB's snapshots.  Those of storage/leveldb.py use iterators, which keep no old versions in
-    new tables; tests/unit/storage/test_revived_keys.py checks that with the real LevelDB."""
+    """Whether views use LevelDB's snapshots.  Those of storage/leveldb.py do not read LevelDB at all."""
 
     def __init__(self, fuse: CrashCountdown, wait: Callable[[], None], spend: Callable[[], None]) -> None:
         super().__init__()

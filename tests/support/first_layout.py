@@ -76,8 +76,7 @@ def expect_converted(folder, contents):
     with closing(open_leveldb(folder, durable=False)) as backend:
         view = Store.open(backend).view()
         assert (view.range(b"\0", b"\0"), finish(check_integrity_steps(view))) == (live, "")
-        rows = [*backend.scan_rows(b"", b"\xff"), *backend.scan(RECORDS, after(RECORDS))]
+        rows = [*backend.scan(b"", b"\xff"), *backend.scan(RECORDS, after(RECORDS))]
         others = [row for row in rows if not (MANIFEST <= row[0] < MANIFEST_END or row[0].startswith(REMOVED))]
         assert others == sorted((contents | {VERSION_KEY: b"3"}).items())
-        assert not list(backend.scan_rows(RECORDS, after(RECORDS)))
         assert len(list(backend.log.folder.glob("*.records"))) == len(backend.log.segments)

@@ -14,7 +14,6 @@ from actcd.config.schema import Config
 from actcd.daemon.bootstrap.datadir import Content, DataDirectory
 from actcd.files.filesystem import DISK
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.leveldb_errors import store_errors
 from actcd.wal.log import exists
 
 if TYPE_CHECKING:
@@ -39,7 +38,6 @@ def start_on_trial(data_dir: Path, wal_dir: Path, store: Path) -> None:
     directory = DataDirectory(data_dir, wal_dir, Content.MEMBER, -1)  # the caller keeps members away
     env = BootstrapEnv(DISK, lambda _final_path, make_room: open_leveldb(store, make_room), Random())
     silent = make_logger(config.logging._replace(log_outputs=("/dev/null",)))
-    with store_errors(store):
-        started = bootstrap_storage(config, directory, env, silent)
-        with closing(started.wal):
-            started.applier.close()
+    started = bootstrap_storage(config, directory, env, silent)
+    with closing(started.wal):
+        started.applier.close()

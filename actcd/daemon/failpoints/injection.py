@@ -174,10 +174,10 @@ class FailpointBackend(ObjectProxy):
         self._inner.sync()
         self._points.hit("storeAfterSync")
 
-    def compact(self, *bounds: bytes | None) -> None:
+    def compact(self, progress: ReportProgress = ignore_progress) -> None:
         """Compact between defragBeforeCopy and defragBeforeRename."""
         self._points.hit("defragBeforeCopy")
-        self._inner.compact(*bounds)
+        self._inner.compact(progress)
         self._points.hit("defragBeforeRename")
 
     def _names(self, changes: Changes) -> tuple[Names, Names]:

@@ -193,7 +193,6 @@ SECTIONS: Final = {
         Event("warn", "open-files-low", "the limit of open files is low, so few clients can connect", "limit", "`ulimit -n`, or LimitNOFILE in the unit"),
         Event("fatal", "start-refused", "cannot start", "error", "the reason and the remedy; exit code 1"),
         Event("warn", "store-replayed", "the store has lost writes; applying them again from the write-ahead log", "first_index, last_index", "LevelDB's log was [deleted or damaged](../failures.md#a-failing-disk). No write is lost"),
-        Event("warn", "store-tables-mapped", "found no temporary folder, so LevelDB maps its tables and may miss their damage", "", "make `/dev/shm` or `TMPDIR` writable, and restart; see [failing disks](../internals/disks.md#mapped-files)"),
         Event("warn", "wal-tail-repaired", "repaired the write-ahead log: cut off a torn tail", "file, offset, size_bytes", "a crash interrupted an unacknowledged write; `<file>.broken` is a copy of the segment"),
         Event("warn", "wal-entries-discarded", "discarding uncommitted WAL entries", "entry_index, commit_index_from_wal, number_of_discarded_entries", "`force-new-cluster`: these entries begin with a change of members that is not known to be committed"),
         Event("warn", "cluster-forced", "forcing restart member", "cluster_id, local_member_id, wal_commit_index, commit_index, removed", "`force-new-cluster`: this member is now the only one of its cluster"),

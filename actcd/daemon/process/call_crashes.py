@@ -55,8 +55,7 @@ class CallCrashes:
 
 def _is_failure_of_the_store(error: Exception) -> bool:
     from actcd.daemon.seats.damage import damage_in  # proxies start without the modules of the store
-    from actcd.storage import plyvel
     from actcd.storage.schema import StorageError
 
-    is_unreadable = isinstance(error, plyvel.Error | StorageError) or getattr(error, "errno", 0) == errno.EIO
+    is_unreadable = isinstance(error, StorageError) or getattr(error, "errno", 0) == errno.EIO
     return is_unreadable or bool(damage_in(error))

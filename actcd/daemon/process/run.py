@@ -14,7 +14,6 @@ import struct
 import sys
 import traceback
 from contextlib import suppress
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actcd.core.secret import without_secrets
@@ -26,11 +25,9 @@ from actcd.daemon.logging.libraries import route_libraries
 from actcd.daemon.logging.logger import make_logger, write_notes
 from actcd.daemon.process.actor_system import ThreadActorSystem
 from actcd.daemon.process.memory import manage_memory
-from actcd.daemon.process.merge_priority import lower_merge_priority
 from actcd.daemon.process.rlimit import raise_limit
 from actcd.daemon.process.system import lock_memory
 from actcd.daemon.process.systemd import notify_ready, notify_stopping
-from actcd.daemon.process.table_descriptors import limit_table_descriptors
 from actcd.daemon.reload import ConfigFile, followed_file
 from actcd.daemon.server import REFUSALS, StartError, launch
 from actcd.files.errors import error_text
@@ -84,7 +81,7 @@ def run(loaded: Loaded, path: str, arguments: Sequence[str]) -> int:
         logger.critical("cannot start", error=str(refused))
         return EXIT_REFUSED
     except Exception as error:  # noqa: BLE001 - running threads would keep a half-started process alive
-        if (fault := disk_fault_in(Path(config.member.data_dir, "member", "db"), error)) is not None:
+        if (fault := disk_fault_in(error)) is not None:
             logger.critical("crashed", error=error_text(fault))
         else:
             logger.critical("crashed", error=repr(error), stacktrace=traceback.format_exc())
@@ -150,8 +147,6 @@ def serve(
     """
     config, has_file = loaded.config, file is not None and file.path
     raise_limit(logger)
-    limit_table_descriptors()
-    lower_merge_priority()
     expect_own_data(loaded)
     if config.member.memory_mlock:
         try:

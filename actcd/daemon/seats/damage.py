@@ -14,7 +14,6 @@ from actcd.core.membership.lost_data import OwnDataLost
 from actcd.daemon.bootstrap.errors import InconsistentData
 from actcd.files.bad_blocks import is_bad_block
 from actcd.files.errors import causes, error_text
-from actcd.storage import plyvel
 from actcd.storage.bbolt.pages import BoltError
 from actcd.storage.schema import DamagedStore
 from actcd.wal.errors import SnapshotNotFound, WalCorrupt
@@ -22,16 +21,7 @@ from actcd.wal.errors import SnapshotNotFound, WalCorrupt
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_EVIDENCE = (
-    BoltError,
-    CorruptionError,
-    DamagedStore,
-    InconsistentData,
-    OwnDataLost,
-    SnapshotNotFound,
-    WalCorrupt,
-    plyvel.CorruptionError,
-)
+_EVIDENCE = (BoltError, CorruptionError, DamagedStore, InconsistentData, OwnDataLost, SnapshotNotFound, WalCorrupt)
 
 
 def damage_in(error: BaseException, folders: Sequence[Path] = ()) -> str:

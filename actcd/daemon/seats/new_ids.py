@@ -26,7 +26,6 @@ from actcd.files.filesystem import PosixFileSystem
 from actcd.files.status import exists, files_in
 from actcd.proto.rpc_pb2 import AlarmMember, AlarmType
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.leveldb_errors import store_errors
 from actcd.wal.codec import Metadata, decode_change
 from actcd.wal.errors import SnapshotNotFound, WalCorrupt
 from actcd.wal.log import WriteAheadLog
@@ -84,7 +83,7 @@ def draw_ids(folder: SeatFolder, former_id: int, name: str = "") -> int:
     One member remains: the one with this *name*, or else the first, because a restore may have used any name.
     """
     metadata = Metadata(random_id(), successor_id(former_id, SystemRandom()))
-    with store_errors(folder.member / "db"), closing(open_leveldb(folder.member / "db")) as backend:
+    with closing(open_leveldb(folder.member / "db")) as backend:
         restored = _applier(backend, metadata)
         if not restored.cluster.members:
             raise InconsistentData(f"the restored store in {folder.member} has lost its contents. Restore it again")

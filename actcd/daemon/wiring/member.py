@@ -58,8 +58,6 @@ class MemberActors(NamedTuple):
     extensions: ExtensionHost
     watch: Address[WatchMessage]
     metrics: Address[MetricsMessage]
-    cancel_store_jobs: Callable[[], None]
-    """Ends the store's wait for space to reopen LevelDB, which blocks the actors.  Any thread may call it."""
     reloader: Address[ReloadNow] | None = None
 
 
@@ -133,7 +131,6 @@ def assemble(
         hosted,
         cluster.watch,
         metrics,
-        booted.applier.store.backend.cancel_jobs,
         reloader,
     )
 

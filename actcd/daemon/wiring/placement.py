@@ -14,8 +14,6 @@ from contextlib import ExitStack, suppress
 from random import sample
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.daemon.process.merge_priority import lower_merge_priority
-
 if TYPE_CHECKING:
     import structlog
 
@@ -50,7 +48,6 @@ def placement_of(config: Config, logger: structlog.stdlib.BoundLogger, resources
         logger.info("the actors are not pinned, because no CPU can be reserved for them")
     else:
         logger.info("the actors are pinned", cpu=cpu)
-        lower_merge_priority()  # starts LevelDB's thread, which would inherit the CPU if an actor started it
     return Placement(cpu)
 
 

@@ -59,13 +59,12 @@ def spawn_storage(wiring: Wiring, booted: BootstrappedServer) -> StorageActors:
     def install(snapshot: Snapshot) -> None:
         take(snapshot, SnapshotProgress(snapshot.metadata.index, clock_s, apply_logger))
 
-    janitor = wiring.worker()
     wal = wiring.spawn(
         WalActor,
         log=booted.wal,
         snapshots=booted.snapshots,
         syncer=wiring.worker(),
-        janitor=janitor,
+        janitor=wiring.worker(),
         background=env.disk.background_sync,
         stall_s=wiring.election_timeout_s,
         clock=env.clock,
@@ -80,7 +79,6 @@ def spawn_storage(wiring: Wiring, booted: BootstrappedServer) -> StorageActors:
         wal=wal,
         worker=worker,
         defragmenter=wiring.worker(),
-        janitor=janitor,
         writer=wiring.worker(),
         later=env.ticker.after,
         clock=env.clock,

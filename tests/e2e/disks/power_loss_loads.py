@@ -17,7 +17,7 @@ from actcd.core.mvcc.store import Store
 from actcd.files import piecewise_delete
 from actcd.files.datasync import sync_path
 from actcd.net.ports import reserve_port
-from actcd.storage import leveldb, leveldb_batch_writer, leveldb_opening, leveldb_repair, merge_plan
+from actcd.storage import leveldb, leveldb_opening, leveldb_repair, leveldb_rows
 from actcd.storage.records import cleaning, log, segment
 from tests.support.first_layout import write_first_layout, write_mixed
 from tests.support.second_layout import SECOND_LAYOUTS
@@ -65,7 +65,6 @@ class SmallStore:
 
     def collect_garbage(self):
         self.store.backend.collect_garbage()
-        self.store.backend.purge_obsolete_files()
 
     def save_index(self):
         store = self.store
@@ -81,8 +80,8 @@ class SmallStore:
         self.store = Store.open(leveldb.open_leveldb(self._folder))
 
     def renew(self):
-        self.store.backend.prepare_renewal()
-        self.store.backend.renew()
+        self.store.backend._leveldb.close()
+        self.store.backend.write([])
 
 
 def random_upkeep(folder, seed):
@@ -111,8 +110,8 @@ def each_upkeep(folder):
 
 
 def tight_space(folder):
-    """Write batches with merges between them, save the index twice, and replace LevelDB as a start may."""
-    leveldb_batch_writer.DELETED_BYTES_PER_MERGE = merge_plan.GAIN_BYTES_MIN = 1000
+    """Write batches with merges between them, and save the index twice."""
+    leveldb_rows.GARBAGE_BYTES_MIN = 1000
     small = SmallStore(folder, 20_000)
     small.store.backend.collect_garbage(1.0)
     for index in range(1, 13):
@@ -120,7 +119,7 @@ def tight_space(folder):
         if index in {3, 10}:
             small.save_index()
             small.store.backend.collect_garbage(1.0)
-    small.store.backend.replace_rows(small.store.backend.scan_rows(b"", b"\xff"))
+    small.store.backend.collect_garbage(1.0)
     small.apply(compacts=False, syncs=True)
     small.store.close()
 

@@ -21,7 +21,7 @@ from actcd.files.filesystem import UnsyncedFileSystem
 from actcd.proto import rpc_pb2 as pb
 from actcd.storage.leveldb import open_leveldb
 from tests.e2e.client import connect
-from tests.e2e.harness import Server, actcd, running, wait_for
+from tests.e2e.harness import Server, actcd, running
 
 pytestmark = pytest.mark.e2e
 
@@ -40,7 +40,6 @@ def killed(tmp_path_factory):
                 if start == 1:
                     client.maintenance.Defragment(pb.DefragmentRequest())
                 client.kv.Put(pb.PutRequest(key=b"last"))
-            wait_for(lambda: any((server.data_dir / "member/db").glob("second-names/*")), 30.0, "files are linked")
             server.kill()
             if start < 2:
                 server.start()

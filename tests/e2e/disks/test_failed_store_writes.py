@@ -1,4 +1,4 @@
-"""A write of LevelDB itself finds the disk full. It then has to be opened again, which ends its iterators.
+"""A write of LevelDB itself finds the disk full. It then has to be opened again.
 
 The members here do not see in advance that their disk is full, as under a user's quota. Otherwise this happens only if
 another program takes the space at the moment of the write.

@@ -229,14 +229,14 @@ def test_a_batch_without_space_is_written_later(tmp_path, monkeypatch, sees_it):
         ballast = fill(disk)
         with monkeypatch.context() as patched:
             if not sees_it:
-                patched.setattr("actcd.storage.leveldb_writer.DISK", SimpleNamespace(free_bytes=lambda _: 1 << 40))
+                patched.setattr(
+                    "actcd.storage.leveldb_batch_writer.DISK", SimpleNamespace(free_bytes=lambda _: 1 << 40)
+                )
             assert not finds_space(failing.write)
-        assert backend.has_failed != sees_it
-        backend.reopen()
+        assert (backend._leveldb._database is None) != sees_it
         assert not finds_space(failing.write)
         following.put(b"c2", b"after")
         ballast.unlink()
-        backend.reopen()
         failing.write()
         following.write()
         shutil.copytree(disk / "db", tmp_path / "killed")
@@ -245,14 +245,13 @@ def test_a_batch_without_space_is_written_later(tmp_path, monkeypatch, sees_it):
         assert found.record(2, 0) == tagged(b"record")
 
 
-def test_leveldb_stays_open_while_there_are_too_few_inodes_to_open_it_again(tmp_path):
+def test_reads_continue_while_there_are_too_few_inodes_to_open_leveldb_again(tmp_path):
     with small_disk(tmp_path / "disk", files_max=50) as disk, closing(open_leveldb(disk / "db")) as backend:
         backend.write([(b"c", b"before")])
-        backend.has_failed = True
+        backend._leveldb.close()
         others = list(takewhile(lambda path: finds_space(path.touch), (disk / str(number) for number in count())))
-        while backend.has_failed:
+        while not finds_space(backend.sync):
             others.pop().unlink()
-            backend.reopen()
             assert backend.get(b"c") == b"before"
 
 

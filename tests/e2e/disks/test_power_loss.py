@@ -74,7 +74,7 @@ def check_store(image, synced_index, folder):
     return store.key_index.saved_bytes > 0
 
 
-def test_a_power_loss_during_merges_the_saving_of_the_index_or_a_replacement_leaves_a_whole_store(tmp_path):
+def test_a_power_loss_during_merges_or_the_saving_of_the_index_leaves_a_whole_store(tmp_path):
     disk, calls = recorded(loads.tight_space, tmp_path)
     images = disk.images(calls, nothing, only_removals, only_names, only_contents)
     used = [(check_store(image, index, tmp_path / "image"), index) for image, index in images]

@@ -9,7 +9,6 @@ import pytest
 from actcd import Node
 from actcd.proto import rpc_pb2 as pb
 from actcd.storage import plyvel
-from actcd.storage.leveldb_mappings import use_up_mappings
 from tests.e2e.client import connect
 from tests.e2e.harness import wait_for
 
@@ -32,15 +31,11 @@ def put_all(stubs):
 
 
 @pytest.mark.parametrize("dispatcher", ["loop", pytest.param("threads", marks=pytest.mark.extended)])
-def test_no_call_fails_during_renewals(dispatcher, monkeypatch, tmp_path):
-    monkeypatch.setattr("actcd.storage.bookkeeping.Bookkeeping.fullness", lambda _: 1.0)
-    monkeypatch.setattr("actcd.storage.bookkeeping._PAUSE_FACTOR", 0)
-    monkeypatch.setattr("actcd.storage.bookkeeping.WAIT_S", 30.0)
-    monkeypatch.setattr("actcd.storage.bookkeeping.SYNC_S_MAX", 30.0)
-    use_up_mappings(tmp_path)
+def test_no_call_fails_during_renewals(dispatcher, monkeypatch):
+    monkeypatch.setattr("actcd.storage.leveldb_rows.BOOKKEEPING_BYTES_MAX", -(1 << 30))
     ends, manifests, others = Event(), set(), databases()
     with Node(settings={"dispatcher": dispatcher}) as node, connect(node.endpoint) as stubs:
-        assert databases() > others
+        wait_for(lambda: databases() - others, 60, "the census finds its LevelDB")
         old = pb.RangeRequest(key=b"k", range_end=b"l", revision=put_all(stubs))
         expected = list(stubs.kv.Range(old).kvs)
         checks = [

@@ -436,7 +436,7 @@ def test_a_member_that_cannot_lock_its_memory_does_not_start(monkeypatch):
         raise PermissionError
 
     monkeypatch.setattr(run, "lock_memory", refuse)
-    for name in ("raise_limit", "limit_table_descriptors", "lower_merge_priority", "launch"):
+    for name in ("raise_limit", "launch"):
         monkeypatch.setattr(run, name, lambda *_: None)
     with pytest.raises(server.StartError, match="cannot lock memory"):
         run.serve(Loaded(as_config({"memory-mlock": True}), ()), structlog.get_logger(), None)

@@ -16,7 +16,7 @@ from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, place_of_key
 from actcd.core.mvcc.store import Store
 from actcd.files.filesystem import DISK
 from actcd.storage import plyvel
-from actcd.storage.conversion import first_layout
+from actcd.storage.conversion import first_layout, replacement
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_opening import opening_bytes
 from actcd.storage.records.index import BYTES_PER_FRAME
@@ -183,8 +183,44 @@ def test_only_a_full_disk_leads_to_the_advice_to_free_space(tmp_path, monkeypatc
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
     write_second_layout(tmp_path)
-    monkeypatch.setattr("actcd.storage.leveldb_opening.begin_replacement", failing)
+    monkeypatch.setattr("actcd.storage.conversion.replacement._begin", failing)
     with pytest.raises(OSError, match="Input/output error"):
+        open_leveldb(tmp_path)
+
+
+def test_a_new_database_that_cannot_create_its_next_log_replaces_nothing(tmp_path, monkeypatch):
+    """LevelDB then writes no table, and reports no error. The new database would be empty."""
+
+    def without_next_log(database, folder, write_table=replacement.write_table):
+        for log in list(folder.glob("*.log")):
+            for more in range(1, 4):
+                log.with_stem(f"{int(log.stem) + more:06}").symlink_to("missing/log")
+        write_table(database, folder)
+
+    contents = write_second_layout(tmp_path)
+    with monkeypatch.context() as patch:
+        patch.setattr(replacement, "write_table", without_next_log)
+        with pytest.raises(StorageError, match=NO_SPACE):
+            open_leveldb(tmp_path)
+    expect_converted(tmp_path, contents)
+
+
+def test_a_damaged_table_does_not_shorten_a_bucket(tmp_path):
+    """The last rows that LevelDB's iterator can read precede the damaged block, so it reports no error."""
+    write_second_layout(tmp_path)
+    with plyvel.DB(str(tmp_path), compression=None) as database:
+        for key, _ in list(database.iterator(start=b"a", stop=b"\xff")):
+            database.delete(key)
+        for number in range(300):
+            database.put(b"Z%03d" % number, bytes(50))
+        for _ in range(2):
+            database.put(b"\xff", b"")
+            database.compact_range(start=b"\0", stop=b"\xff\xff")
+    [table] = tmp_path.glob("*.ldb")
+    content = table.read_bytes()
+    at = content.rindex(bytes(50))
+    table.write_bytes(content[:at] + b"x" + content[at + 1 :])
+    with pytest.raises(StorageError, match=f"{table.name} does not match its checksums"):
         open_leveldb(tmp_path)
 
 

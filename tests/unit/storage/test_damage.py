@@ -4,7 +4,7 @@ import errno
 import os
 import shutil
 from contextlib import closing
-from functools import partial
+from io import BytesIO
 from pathlib import Path
 
 import pytest
@@ -77,15 +77,49 @@ def test_no_index_is_derived_from_a_damaged_record(filled):
         Store.open(backend)
 
 
-@pytest.mark.parametrize("pinned", [False, True])
-def test_a_damaged_table_does_not_shorten_a_bucket(filled, pinned):
-    """LevelDB's iterators skip a block that they cannot read. Its leases would seem revoked."""
-    damage(max(filled.glob("*.ldb"), key=lambda path: path.stat().st_size))
-    store = Store.open(open_leveldb(filled))
-    view = store.view().pin() if pinned else store.view()
-    with pytest.raises(plyvel.Error):
-        list(view.bucket_items(Bucket.LEASE))
-    store.backend.close()
+def largest(paths):
+    return max(paths, key=lambda path: path.stat().st_size)
+
+
+def rows_in(folder):
+    with closing(open_leveldb(folder, durable=False, on_trial=True)) as backend:
+        return list(backend.scan(b"", b"r"))
+
+
+def test_a_damaged_table_does_not_shorten_a_bucket(filled):
+    """LevelDB's iterators skip a block that they cannot read, at the end without an error."""
+    with closing(open_leveldb(filled)) as backend:
+        backend.write([(b"Z%04d" % number, bytes(20)) for number in range(200)])
+        backend.compact()
+    path, expected, refused_count = largest(filled.glob("*.ldb")), rows_in(filled), 0
+    intact = path.read_bytes()
+    for at in (0, len(intact) // 2, *range(len(intact) - 8 * 1024, len(intact), 1024)):
+        path.write_bytes(intact[:at] + bytes([intact[at] ^ 1]) + intact[at + 1 :])
+        with pytest.raises(DamagedStore, match=f"{path.name} does not match its checksums"):
+            assert rows_in(filled) != expected, at
+        refused_count += 1
+    path.write_bytes(intact)
+    assert (rows_in(filled), refused_count) == (expected, 10)
+
+
+@pytest.mark.parametrize(
+    ("key", "value"), [(b"L00000007", None), (b"L00000007", b"other"), (b"Lnew", b"")], ids=["lost", "changed", "back"]
+)
+def test_rows_that_differ_from_those_written_are_refused(filled, key, value):
+    """A merge can lose rows if a mapped page changes, and its result has valid checksums."""
+    with plyvel.DB(str(filled)) as database:
+        database.delete(key) if value is None else database.put(key, value)
+    with pytest.raises(DamagedStore, match=f"{filled} is damaged: its rows do not match their checksum"):
+        open_leveldb(filled)
+
+
+def test_an_unreadable_table_is_named_before_leveldb_maps_it(filled, monkeypatch):
+    class Unreadable(BytesIO):
+        read = failing(errno.EIO)
+
+    monkeypatch.setattr("actcd.storage.leveldb_opening.open_file", lambda _: Unreadable())
+    with pytest.raises(OSError, match=r"Input/output error: .*\.ldb"):
+        open_leveldb(filled)
 
 
 @pytest.mark.parametrize("loss", ["is missing", "ends at offset"])
@@ -110,29 +144,27 @@ def test_a_damaged_index_is_derived_again(filled):
 
 @pytest.mark.parametrize("pattern", ["*.ldb", "records/*.index"])
 @pytest.mark.parametrize("pinned", [False, True])
-def test_a_block_that_changes_in_an_open_store_changes_no_result(filled, monkeypatch, pattern, pinned):
-    """A write has the effect of a page that the kernel reads again. A table's last row may be lost, too."""
-    monkeypatch.setattr("actcd.storage.leveldb_opening.BLOCK_CACHE_SIZE_BYTES", 1)
+def test_a_block_that_changes_in_an_open_store_changes_no_result(filled, pattern, pinned):
+    """A write has the effect of a page that the kernel reads again."""
     with closing(open_leveldb(filled)) as backend:
-        path = max(filled.glob(pattern), key=lambda each: each.stat().st_size)
+        path = largest(filled.glob(pattern))
 
-        def read(start):
-            with store_errors(filled):
-                reader = backend.snapshot() if pinned else backend
-                return list(reader.scan_keys(start, b"s" if start == b"r" else b"l"))
+        def read():
+            reader = backend.snapshot() if pinned else backend
+            return list(reader.scan(b"1", b"l")), list(reader.scan_keys(b"r", b"s"))
 
-        reads = [partial(read, start) for start in (b"1", b"r")]
-        expected, intact, errors = [each() for each in reads], path.read_bytes(), set()
-        with path.open("r+b", buffering=0) as file:
-            for at in (0, *range(len(intact) - 12 * 1024, len(intact), 1024)):
-                os.pwrite(file.fileno(), bytes(1024), at)
-                for each, right in zip(reads, expected, strict=True):
-                    try:
-                        assert each() == right, at
-                    except StorageError as error:
-                        errors.add(f"{path.name} does not match its checksums" in str(error))
-                os.pwrite(file.fileno(), intact, 0)
-    assert errors == ({True} if pattern == "*.ldb" else set())
+        expected = read()
+        with path.open("r+b") as file:
+            file.write(bytes(path.stat().st_size))
+        assert read() == expected
+
+
+@pytest.mark.parametrize("how", [damage, lambda path: os.truncate(path, 100)], ids=["a flipped bit", "cut"])
+def test_a_table_that_is_damaged_in_an_open_store_is_named_and_not_merged(filled, how):
+    with closing(open_leveldb(filled)) as backend:
+        how(path := largest(filled.glob("*.ldb")))
+        with pytest.raises(DamagedStore, match=f"{path.name} does not match its checksums"):
+            backend.compact()
 
 
 def test_a_log_that_is_deleted_under_an_open_store_loses_no_synced_row(tmp_path):
@@ -151,8 +183,8 @@ def test_nothing_is_written_into_a_folder_that_has_replaced_that_of_the_store(fi
         backend.write([(b"c1", b"1")])
         old = filled.rename(filled.with_name("old"))
         filled.mkdir()
-        backend._source.compact_range(start=b"0", stop=b"z")  # as LevelDB does by itself
-        for work in (backend.compact, backend.collect_garbage, backend.purge_obsolete_files, lambda: backend.write([])):
+        backend._leveldb._database.compact_range(start=b"0", stop=b"z")  # as LevelDB does by itself
+        for work in (backend.compact, backend.collect_garbage, backend.sync, lambda: backend.write([])):
             with pytest.raises(OSError, match="was moved or replaced"):
                 work()
     assert list(filled.iterdir()) == []
@@ -224,7 +256,7 @@ def test_a_store_opens_after_an_opening_whose_sync_has_failed(filled, monkeypatc
         assert READS["a count"](Store.open(backend).view()) == KEYS_COUNT
 
 
-@pytest.mark.parametrize("step", ["records.cleaning.sync_path", "leveldb.LevelDbBackend._write_rows"])
+@pytest.mark.parametrize("step", ["records.cleaning.sync_path", "leveldb_rows.LevelDbRows.write"])
 def test_a_defragmentation_that_finds_the_disk_full_leaves_no_file_and_all_records(filled, monkeypatch, step):
     with closing(open_leveldb(filled)) as backend:
         backend.write([(record_key(2, 0), None)])
@@ -238,6 +270,18 @@ def test_a_defragmentation_that_finds_the_disk_full_leaves_no_file_and_all_recor
         assert not files[0].exists()
     with closing(open_leveldb(filled)) as backend:
         assert list(backend.scan(b"r", b"s")) == records
+
+
+def test_files_that_are_replaced_before_a_sync_finds_the_disk_full_are_deleted_later(filled, monkeypatch):
+    with closing(open_leveldb(filled)) as backend:
+        backend.write([(record_key(2, 0), None)])
+        [old] = filled.glob("records/*.records")
+        with monkeypatch.context() as patch:
+            patch.setattr("actcd.storage.leveldb_rows.sync_path", failing(errno.ENOSPC))
+            assert not finds_space(backend.compact)
+        assert old.exists(), "the durable manifest may still name it"
+        backend.collect_garbage()
+        assert not old.exists()
 
 
 def test_a_log_that_leveldb_deletes_after_its_listing_fails_no_write_on_a_nearly_full_disk(tmp_path, monkeypatch):

@@ -89,23 +89,6 @@ def test_files_of_the_database_are_private(tmp_path: Path) -> None:
     backend.close()
 
 
-def test_one_table_at_the_top_may_be_merged_with_all_below_it(tmp_path: Path) -> None:
-    """LevelDB merges it after reads that found nothing in it. A full disk must always have room for that."""
-    backend = open_leveldb(tmp_path)
-    try:
-        assert backend.rewriting_bytes() == 0
-        for table in range(2):
-            backend.write([(b"L%03d" % key, os.urandom(10_000)) for key in range(table, 300, 2)])
-            backend.compact()
-        merged_bytes = backend.files_in_use_bytes()
-        backend.write([(b"L000", os.urandom(1000)), (b"L299", os.urandom(1000))])
-        backend.close()  # opening turns its log into a table of level 0
-        backend = open_leveldb(tmp_path)
-        assert backend.rewriting_bytes() >= merged_bytes > 2 << 20
-    finally:
-        backend.close()
-
-
 def test_writes_of_a_killed_process_are_durable_after_opening(tmp_path: Path) -> None:
     """A start relies on this when it deletes the file of an installed snapshot."""
     backend = open_leveldb(tmp_path / "db")
@@ -128,46 +111,6 @@ def test_a_stop_leaves_no_long_log_for_the_next_start(tmp_path: Path) -> None:
     assert sum(path.stat().st_size for path in tmp_path.glob("*.log")) == 0
     backend = open_leveldb(tmp_path)
     assert list(backend.scan(b"c", b"d")) == rows
-    backend.close()
-
-
-@pytest.mark.parametrize(
-    ("step_bytes", "free_bytes", "is_shortened"),
-    [(50_000, 1 << 40, True), (300_000, 1 << 40, False), (50_000, 1 << 20, False)],
-)
-def test_a_log_that_grows_slowly_is_kept_short(tmp_path, monkeypatch, step_bytes, free_bytes, is_shortened):
-    """A start after a kill reads all of it. A bulk load needs large tables, and a full disk has no room for one."""
-    monkeypatch.setattr("actcd.storage.leveldb.DISK", SimpleNamespace(free_bytes=lambda _: free_bytes))
-    backend, sizes = open_leveldb(tmp_path, durable=False), []
-    for number in range(5_000_000 // step_bytes):
-        backend.write([(b"k%d" % number, bytes(step_bytes))])
-        backend.collect_garbage()
-        sizes.append(sum(log.stat().st_size for log in tmp_path.glob("*.log")))
-    assert (max(sizes) <= 2 << 20) == is_shortened
-    assert backend.get(b"k0") == bytes(step_bytes)
-    backend.close()
-
-
-class NotedSeeks:
-    def __init__(self, rows):
-        self._rows, self.keys = rows, []
-
-    def seek(self, key):
-        self.keys.append(key)
-        self._rows.seek(key)
-
-    def __next__(self):
-        return next(self._rows)
-
-
-def test_a_view_does_not_search_the_gap_between_two_rows_for_each_key(tmp_path):
-    """Deleted or newer rows may fill it, and LevelDB would step over all of them each time."""
-    backend = open_leveldb(tmp_path / "db", durable=False)
-    backend.write([(b"k10", b"a"), (b"k50", b"b")])
-    snapshot = backend.snapshot()
-    snapshot._cursor.rows = seeks = NotedSeeks(snapshot._cursor.rows)
-    assert [number for number in range(60) if snapshot.get(b"k%02d" % number)] == [10, 50]
-    assert set(seeks.keys) == {b"k00", b"k10", b"k11", b"k50", b"k51", b"\xff"}
     backend.close()
 
 

@@ -1,25 +1,30 @@
-"""LevelDB is opened again after a failed write, and the open snapshots keep their contents."""
+"""LevelDB is closed after any failure. The next write opens it again, and readers notice nothing."""
 
 import errno
 import os
-import random
-from concurrent.futures import ThreadPoolExecutor
+import shutil
 from contextlib import closing
 
 import pytest
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, record_key
-from actcd.files.filesystem import DISK
-from actcd.storage import leveldb_opening, plyvel
+from actcd.files.errors import finds_space
+from actcd.storage import plyvel
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.row_file import RowFile
+from actcd.storage.leveldb_errors import disk_full
 from actcd.storage.schema import StorageError
+
+NO_SPACE = b"IO error: 000007.ldb: %b" % os.strerror(errno.ENOSPC).encode()
 
 
 @pytest.fixture
-def backend(tmp_path, monkeypatch):
-    monkeypatch.setattr("actcd.storage.cursors.BLOCK_BYTES", 300)
-    with closing(open_leveldb(tmp_path / "db", durable=False)) as opened:
+def freed():
+    return []
+
+
+@pytest.fixture
+def backend(tmp_path, freed):
+    with closing(open_leveldb(tmp_path / "db", lambda: freed.append("the reserve"))) as opened:
         yield opened
 
 
@@ -31,138 +36,132 @@ def contents(reader):
     return list(reader.scan(b"c", b"d"))
 
 
-def test_snapshots_from_before_and_after_the_failure_keep_their_rows(backend):
-    backend.write([*rows(1000, b"old"), (record_key(2, 0), b"record")])
-    older = backend.snapshot()
-    scan = older.scan(b"c", b"d")
-    begun = [next(scan)]
-    backend.clear()
-    backend.write(rows(500, b"new"))
-    backend.has_failed = True
-    current = backend.snapshot()
-    backend.reopen()
-    assert backend.has_failed, "the older snapshot has no copy yet"
-    backend.prepare_reopen()
-    backend.reopen()
-    backend.write(rows(700, b"newest"))
-    assert contents(older) == [*begun, *scan] == rows(1000, b"old")
-    assert older.get(record_key(2, 0)) == b"record"
-    assert contents(current) == rows(500, b"new")
-
-    backend.has_failed = True  # the second snapshot is now an older one, too
-    backend.prepare_reopen()
-    backend.reopen()
-    assert not backend.has_failed
-    assert (contents(older), contents(current)) == (rows(1000, b"old"), rows(500, b"new"))
+def after_a_kill(tmp_path):
+    with closing(open_leveldb(shutil.copytree(tmp_path / "db", tmp_path / "killed"))) as found:
+        return list(found.scan(b"A", b"d")), list(found.scan(b"r", b"s"))
 
 
-def test_a_copy_without_space_is_continued_later(backend, monkeypatch):
+class Failing:
+    """A database whose writes fail, as they do after a failed merge."""
+
+    def __init__(self, backend, text=NO_SPACE):
+        self._database, self._text, backend._leveldb._database = backend._leveldb._database, text, self
+
+    def __getattr__(self, name):
+        return getattr(self._database, name)
+
+    def write_batch(self):
+        raise plyvel.IOError(self._text)
+
+
+def test_a_write_that_has_failed_changes_nothing_frees_the_reserve_and_can_be_repeated(backend, tmp_path, freed):
     backend.write(rows(1000, b"old"))
-    older = backend.snapshot()
-    backend.write(rows(1000, b"new"))
-    backend.has_failed = True
-    append, calls = RowFile.append, []
-
-    def append_sometimes(file, block):
-        calls.append(block)
-        if len(calls) % 10 == 0:
-            raise OSError(errno.ENOSPC, "full")
-        append(file, block)
-
-    monkeypatch.setattr(RowFile, "append", append_sometimes)
-    for _ in range(2):
-        with pytest.raises(OSError, match="full"):
-            backend.prepare_reopen()
-        backend.reopen()
-        assert (backend.has_failed, contents(older)) == (True, rows(1000, b"old"))
-    backend.prepare_reopen()
-    backend.reopen()
-    assert (backend.has_failed, contents(older)) == (False, rows(1000, b"old"))
+    older, batch = backend.snapshot(), backend.batch()
+    batch.put(b"c0000", b"new")
+    Failing(backend)
+    assert not finds_space(batch.write)
+    assert (contents(backend), freed) == (rows(1000, b"old"), ["the reserve"])
+    batch.write()
+    assert contents(older) == rows(1000, b"old")
+    assert contents(backend) == after_a_kill(tmp_path)[0] == [(b"c0000", b"new"), *rows(1000, b"old")[1:]]
 
 
-def test_an_opening_that_finds_the_disk_full_is_repeated(backend, monkeypatch):
-    """Another program has taken the space after the check."""
-    backend.write(rows(10, b"old"))
-    real, errors = plyvel.DB, [plyvel.IOError(b"IO error: 000007.ldb: No space left on device")] * 2
-
-    def open_later(*arguments, **options):
-        if errors:
-            raise errors.pop()
-        return real(*arguments, **options)
-
-    monkeypatch.setattr(plyvel, "DB", open_later)
-    monkeypatch.setattr(leveldb_opening, "sleep", lambda _: None)
-    backend.has_failed = True
-    backend.reopen()
-    assert (errors, backend.has_failed, contents(backend)) == ([], False, rows(10, b"old"))
+def test_another_error_than_a_full_disk_names_its_file_and_keeps_the_reserve(backend, freed):
+    Failing(backend, b"IO error: 000007.ldb: %b" % os.strerror(errno.EIO).encode())
+    with pytest.raises(StorageError, match=r"cannot use 000007\.ldb: Input/output error"):
+        backend.write(rows(1, b""))
+    assert freed == []
 
 
-@pytest.mark.parametrize("count", [0, 1, 200])
-def test_a_row_file_moves_like_an_iterator_of_leveldb(tmp_path, count):
-    chance = random.Random(count)
-    keys = sorted({chance.randbytes(chance.randint(1, 2)) for _ in range(count)})
-    copy = RowFile(tmp_path)
-    with closing(plyvel.DB(str(tmp_path / "db"), create_if_missing=True)) as database:
-        for key in keys:
-            database.put(key, key * 2)
-        left = [(key, key * 2) for key in keys]
-        while left:
-            taken = chance.randint(1, 5)
-            copy.append(left[:taken])
-            del left[:taken]
-        iterator = database.iterator()
-        for _ in range(500):
-            key = chance.choice([b"", b"\xff\xff\xff", chance.randbytes(2), chance.choice(keys or [b"a"])])
-            iterator.seek(key)
-            copy.seek(key)
-            for _ in range(8):
-                assert next(copy, None) == next(iterator, None)
-
-
-def test_a_stop_ends_the_wait_for_the_opening(backend, monkeypatch):
-    def refuse(*_arguments, **_options):
-        raise plyvel.IOError(b"IO error: 000007.ldb: No space left on device")
-
-    monkeypatch.setattr(plyvel, "DB", refuse)
-    monkeypatch.setattr(leveldb_opening, "sleep", lambda _: backend.cancel_jobs())
-    backend.has_failed = True
-    with pytest.raises(OSError, match="No space"):
-        backend.reopen()
-
-
-def test_a_merge_on_a_nearly_full_disk_excludes_writes_and_reports_its_failure(backend, monkeypatch):
-    """LevelDB returns no error from a merge, and crashes if it fails to write a table during one."""
-    monkeypatch.setattr(type(DISK), "free_bytes", lambda *_: 100 << 20)
-    database, could_write = backend._source, []
+@pytest.mark.parametrize("work", ["compact", "empty_log"])
+def test_a_merge_reports_its_failure(backend, work):
+    """LevelDB returns no error from a merge."""
+    backend.write(rows(1, b""))
+    database = backend._leveldb._database
 
     class FailingMerges:
         def __getattr__(self, name):
             return getattr(database, name)
 
         def compact_range(self, start, stop):
-            if start != stop:
-                with ThreadPoolExecutor(1) as other:
-                    could_write.append(other.submit(backend._writing.acquire, blocking=False).result())
+            database.compact_range(start=start, stop=stop)
+            if start != stop or work == "empty_log":
                 self.write_batch = lambda: self
 
         def write(self):
-            raise plyvel.IOError(b"IO error: 000007.ldb: No space left on device")
+            raise plyvel.IOError(NO_SPACE)
 
-    backend._source = FailingMerges()
-    with pytest.raises(OSError, match="No space"):
-        backend.compact()
-    assert (could_write, backend.has_failed) == ([False], True)
+    backend._leveldb._database = FailingMerges()
+    assert not finds_space(getattr(backend, work))
 
 
-@pytest.mark.parametrize("lost", [(APPLIED_INDEX, b"2"), (record_key(2, 0), b"record")], ids=["entry", "records"])
-def test_a_reopening_that_has_lost_a_batch_ends_all_writes(backend, tmp_path, lost):
+def test_an_opening_that_finds_the_disk_full_is_repeated_by_the_next_write(backend, monkeypatch):
+    """Another program has taken the space after the check."""
+
+    def refuse(*_arguments, **_options):
+        raise plyvel.IOError(NO_SPACE)
+
+    backend.write(rows(10, b"old"))
+    backend._leveldb.close()
+    with monkeypatch.context() as patch:
+        patch.setattr(plyvel, "DB", refuse)
+        assert not finds_space(lambda: backend.write(rows(10, b"new")))
+    assert contents(backend) == rows(10, b"old")
+    backend.write(rows(10, b"new"))
+    assert contents(backend) == rows(10, b"new")
+
+
+def test_no_opening_is_tried_that_a_quota_would_refuse(backend, tmp_path, monkeypatch):
+    """Each attempt would leave files behind."""
+    backend._leveldb.close()
+    before = sorted(tmp_path.glob("db/*"))
+    monkeypatch.setattr("actcd.storage.leveldb_opening.can_allocate", lambda *_: False)
+    assert not finds_space(backend.sync)
+    assert sorted(tmp_path.glob("db/*")) == before
+
+
+@pytest.mark.parametrize(
+    "lost",
+    [(APPLIED_INDEX, b"2"), (APPLIED_INDEX, None), (b"Lease", b""), (record_key(2, 0), b"record")],
+    ids=["a change", "a deletion", "a new row", "records"],
+)
+def test_what_a_failed_sync_has_lost_is_written_again(backend, tmp_path, monkeypatch, lost):
     backend.write([(APPLIED_INDEX, b"1")])
     (log,) = tmp_path.glob("db/*.log")
     size = log.stat().st_size
     backend.write([lost])
-    os.truncate(log, size)
-    backend.has_failed = True
-    with pytest.raises(StorageError, match="the disk has lost writes"):
-        backend.reopen()
-    with pytest.raises(OSError, match="No space"):
-        backend.batch().write()
+
+    def lose_pages(path):
+        os.truncate(log, size)
+        raise disk_full(path)
+
+    with monkeypatch.context() as patch:
+        patch.setattr("actcd.storage.leveldb_rows.sync_path", lose_pages)
+        assert not finds_space(backend.sync)
+    backend.sync()
+    assert backend.get(lost[0]) == lost[1]
+    assert after_a_kill(tmp_path) == (list(backend.scan(b"A", b"d")), list(backend.scan(b"r", b"s")))
+
+
+def test_a_log_that_leveldb_cannot_begin_is_reported(backend, tmp_path):
+    """LevelDB then writes no table, and reports no error."""
+    backend.write(rows(1, b""))
+    (log,) = tmp_path.glob("db/*.log")
+    database = backend._leveldb._database
+
+    class WithoutNextLog:
+        def __getattr__(self, name):
+            return getattr(database, name)
+
+        def compact_range(self, **bounds):
+            links = [log.with_stem(f"{int(log.stem) + more:06}") for more in range(1, 4)]
+            for link in links:
+                link.symlink_to("missing/log")
+            database.compact_range(**bounds)
+            for link in links:
+                link.unlink()
+
+    backend._leveldb._database = WithoutNextLog()
+    assert not finds_space(backend.empty_log)
+    backend.sync()
+    assert after_a_kill(tmp_path)[0] == rows(1, b"")

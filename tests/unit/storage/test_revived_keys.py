@@ -1,13 +1,13 @@
 """LevelDB 1.22 and 1.23 can bring deleted keys back if one of its snapshots is open during a compaction."""
 
 import re
+from contextlib import closing
 from itertools import pairwise
 from random import Random
 
-import pytest
-
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, LAYOUT
 from actcd.storage.leveldb import open_leveldb
+from actcd.storage.leveldb_opening import database_at
 from tests.support.second_layout import LIVE
 
 KEYS_COUNT = 12_000
@@ -19,37 +19,31 @@ def key(number):
     return LIVE + b"/registry\xff\x00/%08d" % number + b"." * 1000
 
 
-def write(backend, numbers, value):
-    for start in range(0, len(numbers), 1000):
-        backend.write([(key(number), value(number)) for number in numbers[start : start + 1000]])
+def write(database, numbers, value):
+    for number in numbers:
+        database.delete(key(number)) if value is None else database.put(key(number), value())
 
 
-@pytest.mark.parametrize("first_layout", [False, True])
-def test_deleted_keys_stay_deleted_after_compactions_beside_an_open_view(tmp_path, first_layout):
-    """Views are open most of the time. Clients, backups and new members must not get deleted keys."""
+def test_deleted_keys_of_the_first_layout_stay_deleted_if_leveldb_merges_before_the_conversion(tmp_path):
+    """That layout had snapshots open most of the time. Clients, backups and new members must not get deleted keys."""
     random = Random(3)
-    backend = open_leveldb(tmp_path, durable=False)
-    database = backend._source
-    write(backend, range(KEYS_COUNT), lambda _: random.randbytes(20))
-    database.compact_range(start=b"\0", stop=b"\xff" * 8)
     deleted = sorted(random.sample(range(KEYS_COUNT), KEYS_COUNT // 2))
-    view = database.snapshot() if first_layout else backend.snapshot()
-    write(backend, deleted, lambda _: None)
-    database.compact_range(start=b"\0", stop=b"\xff" * 8)
-    del view
-    if first_layout:
+    with database_at(str(tmp_path), is_new=True) as database:
+        write(database, range(KEYS_COUNT), lambda: random.randbytes(20))
+        database.compact_range(start=b"\0", stop=b"\xff" * 8)
+        with database.snapshot():
+            write(database, deleted, None)
+            database.compact_range(start=b"\0", stop=b"\xff" * 8)
         database.put(LAYOUT + b"version", b"1")
         database.put(APPLIED_INDEX, b"\x01")
-        backend.close()
-        backend = open_leveldb(tmp_path, durable=False, on_trial=True)  # LevelDB may merge before the conversion
-        database = backend._source
-    # Compact the first of each two tables that share a key, as LevelDB does sooner or later.
-    tables = TABLE.findall(database.get_property(b"leveldb.sstables").decode())
-    shared = [first[1] for first, second in pairwise(tables) if first[1] == second[0] != "0version"]
-    assert bool(shared) == first_layout
-    for name in shared:
-        near = key(int(name.rstrip(".")[-8:]) - 50) + b"x"
-        backend.write([(near, b"anything")])
-        database.compact_range(start=near, stop=near + b"z")
-    assert [number for number in deleted if backend.get(key(number)) is not None] == []
-    backend.close()
+    with closing(open_leveldb(tmp_path, durable=False, on_trial=True)) as backend:
+        database = backend._unconverted
+        # Compact the first of each two tables that share a key, as LevelDB does sooner or later.
+        tables = TABLE.findall(database.get_property(b"leveldb.sstables").decode())
+        shared = [first[1] for first, second in pairwise(tables) if first[1] == second[0] != "0version"]
+        assert shared
+        for name in shared:
+            near = key(int(name.rstrip(".")[-8:]) - 50) + b"x"
+            database.put(near, b"anything")
+            database.compact_range(start=near, stop=near + b"z")
+        assert [number for number in deleted if database.get(key(number)) is not None] == []

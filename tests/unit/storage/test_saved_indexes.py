@@ -232,7 +232,8 @@ def test_only_an_accepted_start_deletes_the_files_that_a_kill_has_left(tmp_path,
 def test_all_files_are_deleted_when_writes_lack_space(tmp_path, store, has_failed):
     save(store)
     store.backend.save_index(PIECES, 0)
-    store.backend.has_failed = has_failed
+    if has_failed:
+        store.backend._leveldb.close()
     store.backend.collect_garbage(1.0, lacks_space=True)
     assert names_in(tmp_path / "db") == set()
     assert served(Store.open(store.backend)) == served(store)

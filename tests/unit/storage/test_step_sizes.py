@@ -19,9 +19,9 @@ from actcd.core.mvcc.watch.streams import WatchCreate
 from actcd.core.usage.stored_versions import stored_versions
 from actcd.proto.rpc_pb2 import RangeRequest
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.leveldb_reader import LevelDbReader, LevelDbSnapshot
 from actcd.storage.records.reader import RecordReader
 from actcd.storage.records.segment import RecordSegment
+from actcd.storage.rows import Rows
 
 pytestmark = pytest.mark.skipif(bool(compiled_modules()), reason="methods of compiled classes cannot be replaced")
 
@@ -55,13 +55,7 @@ class Reads:
             "storage.records.segment.READ_SIZE_BYTES_MAX": 2048,
         }.items():
             monkeypatch.setattr(f"actcd.{name}", value)
-        scans = (
-            (LevelDbReader, "scan_rows"),
-            (LevelDbReader, "scan_keys"),
-            (LevelDbSnapshot, "scan_rows"),
-            (RecordReader, "scan_keys"),
-        )
-        for kind, name in scans:
+        for kind, name in ((Rows, "scan"), (RecordReader, "scan_keys")):
             monkeypatch.setattr(kind, name, self._counted(getattr(kind, name)))
 
         def verified(_segment, frames, _start, _end):

@@ -116,7 +116,6 @@ def small_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("actcd.files.filesystem.preallocate", lambda *_: False)
     monkeypatch.setattr("actcd.core.mvcc.backend.BATCH_SIZE_BYTES", 1000)
     monkeypatch.setattr("actcd.core.mvcc.index.saving.UNSAVED_BYTES_MIN", 1)
-    monkeypatch.setattr("actcd.storage.leveldb._REMOVED_PER_BATCH", 60)
 
 
 @pytest.fixture

@@ -1,8 +1,7 @@
-"""The store on a disk with little space: large batches, merges, and starts without room to merge."""
+"""The store on a disk with little space: large batches, merges, and starts."""
 
 import errno
 import os
-import shutil
 from contextlib import closing, suppress
 from itertools import batched
 from random import Random
@@ -16,10 +15,10 @@ from actcd.core.mvcc.store import Store
 from actcd.core.mvcc.upkeep.integrity_check import check_integrity_steps
 from actcd.core.steps import finish
 from actcd.files.errors import finds_space
-from actcd.storage import leveldb, leveldb_opening, leveldb_writer, plyvel
+from actcd.storage import leveldb, leveldb_batch_writer, leveldb_opening, plyvel
 from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
-from actcd.storage.leveldb_writer import disk_full
+from actcd.storage.leveldb_errors import disk_full
 from actcd.storage.received_snapshot import replace_store
 from actcd.storage.schema import StorageError
 
@@ -57,7 +56,7 @@ class Volume:
 @pytest.fixture
 def volume(tmp_path, monkeypatch):
     made = Volume(tmp_path / "db")
-    for module in (leveldb, leveldb_opening, leveldb_writer):
+    for module in (leveldb, leveldb_batch_writer, leveldb_opening):
         monkeypatch.setattr(module, "DISK", made)
     return made
 
@@ -112,12 +111,24 @@ def expect_deleted(backend):
     assert finish(check_integrity_steps(store.view())) == ""
 
 
-def test_near_the_quota_deleted_rows_are_freed_while_more_are_written(store):
-    store.backend.collect_garbage(0.9)
-    before_bytes = store.backend.files_bytes()
+def test_deleted_rows_are_freed_while_more_are_written_also_beside_a_view(store):
+    view, before_bytes = store.view().pin(), store.backend.files_bytes()
     for keys in batched(KEYS, 500, strict=True):
         delete_rows(store, keys)
-    assert store.backend.files_bytes() < before_bytes
+        store.backend.collect_garbage()
+        assert store.backend.files_bytes() < before_bytes + KEYS_BYTES // 2
+    assert store.backend.files_bytes() < before_bytes - KEYS_BYTES + MIB
+    assert len(list(view.bucket_items(Bucket.LEASE))) == len(KEYS)
+
+
+def test_no_merge_is_requested_without_room_for_it(store, volume):
+    """A failed one would stop the writes that free space."""
+    delete_rows(store, KEYS[1000:])
+    volume.leave(KEYS_BYTES // 8)
+    tables = set(volume.folder.glob("*.ldb"))
+    store.backend.collect_garbage()
+    assert not finds_space(store.backend.compact)
+    assert set(volume.folder.glob("*.ldb")) == tables
 
 
 def test_a_deletion_needs_room_only_for_its_tombstones(store, volume):
@@ -127,52 +138,29 @@ def test_a_deletion_needs_room_only_for_its_tombstones(store, volume):
     expect_deleted(store.backend)
 
 
-def test_a_batch_waits_for_the_tables_that_a_view_keeps(store, volume):
-    """It must leave the room for the merge that follows."""
-    view, batch = store.view().pin(), deletion(store)
-    store.backend.compact()  # now only the view keeps its tables
-    volume.leave(KEYS_BYTES * 11 // 10)
-    assert not finds_space(batch.write)
-    assert (view.count(b"\0", b"\0"), store.view().count(b"\0", b"\0")) == (len(KEYS), 2)
-    del view
-    batch.write()
-    expect_deleted(store.backend)
-
-
-@pytest.mark.parametrize("is_being_replaced", [False, True])
-def test_a_snapshot_does_not_wait_for_the_view_that_lasts_until_it_is_installed(
-    store, volume, tmp_path, is_being_replaced
-):
+def test_a_snapshot_does_not_wait_for_the_view_that_lasts_until_it_is_installed(store, volume, tmp_path):
     backend = store.backend
     backend.write([(Bucket.LEASE.prefix + key, 2 * key) for key in KEYS])
     backend.compact()
-    view = store.view().pin()
-    backend.compact()  # now only the view keeps its tables
-    small = Store.open(MemoryBackend())
+    view, small = store.view().pin(), Store.open(MemoryBackend())
     put(small, [b"new"])
     export(small.view(), tmp_path / "snapshot")
     volume.leave(KEYS_BYTES * 5 // 2)  # for the marks of deletion, but not for a merge of the old tables
-    backend.is_being_replaced = is_being_replaced
-    assert finds_space(lambda: replace_store(tmp_path / "snapshot", backend, b"{}")) == is_being_replaced
-    assert view.count(b"\0", b"\0") == len(KEYS)
-    assert Store.open(backend).view().count(b"\0", b"\0") == (1 if is_being_replaced else len(KEYS))
+    replace_store(tmp_path / "snapshot", backend, b"{}")
+    assert (view.count(b"\0", b"\0"), len(list(view.bucket_items(Bucket.LEASE)))) == (len(KEYS), len(KEYS))
+    assert Store.open(backend).view().count(b"\0", b"\0") == 1
 
 
 def test_a_batch_continues_after_its_rows_have_failed_and_a_reopening(store, monkeypatch):
-    backend = store.backend
-
-    def fail(_rows):
-        backend.has_failed = True
-        raise disk_full(backend.log.folder)
+    def fail(*_arguments):
+        raise disk_full(store.backend.log.folder)
 
     batch = deletion(store)
     with monkeypatch.context() as patch:
-        patch.setattr(backend, "_write_rows", fail)
+        patch.setattr(store.backend._leveldb, "_write", fail)
         assert not finds_space(batch.write)
-    backend.prepare_reopen()
-    backend.reopen()
     batch.write()
-    expect_deleted(backend)
+    expect_deleted(store.backend)
 
 
 def compact(store):
@@ -231,25 +219,6 @@ def test_the_last_record_file_is_cleaned_for_a_megabyte_and_a_tenth(
         assert (collected_bytes(backend, 1.0, lacks_space=lacks_space) < live_bytes + MIB // 2) == is_freed
 
 
-@pytest.mark.parametrize(
-    ("has_garbage", "free_mib", "is_copied"),
-    [(True, 10, True), (True, 100, False), (True, 7, False), (False, 10, False)],
-    ids=["garbage", "room to merge", "no room to copy", "no garbage"],
-)
-def test_a_start_without_room_to_merge_copies_the_rows(store, volume, has_garbage, free_mib, is_copied):
-    rows = list(store.backend.scan_rows(b"", b"\xff"))
-    if has_garbage:  # too little for LevelDB to merge it by itself
-        store.backend.write(rows)
-    store.backend.close()
-    tables = set(volume.folder.glob("*.ldb"))
-    volume.leave(free_mib * MIB)
-    with closing(open_leveldb(volume.folder)) as backend:
-        assert tables.isdisjoint(volume.folder.glob("*.ldb")) == is_copied
-        assert list(backend.scan_rows(b"", b"\xff")) == rows
-        reopened = Store.open(backend)
-        assert (live_keys(reopened), finish(check_integrity_steps(reopened.view()))) == (KEYS, "")
-
-
 def unfinished_table(volume):
     """Return a table of 4 MiB, like those that a failed merge leaves behind."""
     path = volume.folder / "900000.ldb"
@@ -259,13 +228,10 @@ def unfinished_table(volume):
 
 def test_the_tables_of_a_failed_merge_make_room_for_opening_the_store_again(store, volume):
     backend, table = store.backend, unfinished_table(volume)
-    backend.has_failed = True
-    for size_mib, is_enough in ((4, False), (40, True)):  # the merge must fit, too
-        table.write_bytes(bytes(size_mib * MIB))
-        volume.leave(MIB)
-        backend.prepare_reopen()
-        backend.reopen()
-        assert (backend.has_failed, table.exists()) == (not is_enough, not is_enough)
+    backend._leveldb.close()
+    volume.leave(MIB)
+    backend.write([])
+    assert not table.exists()
     assert store.view().count(b"\0", b"\0") == len(KEYS)
 
 
@@ -280,34 +246,3 @@ def test_a_start_on_a_full_disk_frees_them_first_and_says_how_much_it_needs(stor
     with pytest.raises(StorageError, match=r"000099.ldb: No space left on device. It needs 2.1 MB of free space"):
         open_leveldb(volume.folder)
     assert set(volume.folder.glob("*.ldb")) == tables - {table}
-
-
-def test_a_replacement_that_finds_no_space_leaves_the_store_whole(store, monkeypatch):
-    def fail(folder, _parts):
-        shutil.rmtree(folder)
-        raise disk_full(folder)
-
-    monkeypatch.setattr(leveldb_opening, "_fill_database", fail)
-    assert not finds_space(lambda: store.backend.replace_rows([]))
-    deletion(store).write()
-    expect_deleted(store.backend)
-
-
-def test_a_new_database_that_cannot_create_its_next_log_replaces_nothing(tmp_path, monkeypatch):
-    """LevelDB then writes no table, and reports no error. The new database would be empty."""
-    fill_database = leveldb_opening._fill_database
-
-    def fill_without_next_log(folder, parts):
-        def blocking_parts():
-            yield from parts
-            for log in list(folder.glob("*.log")):
-                for more in range(1, 4):
-                    log.with_stem(f"{int(log.stem) + more:06}").symlink_to("missing/log")
-
-        fill_database(folder, blocking_parts())
-
-    monkeypatch.setattr(leveldb_opening, "_fill_database", fill_without_next_log)
-    with closing(open_leveldb(tmp_path, durable=False)) as backend:
-        backend.write([(b"Urita", b"a user")])
-        assert not finds_space(lambda: backend.replace_rows([]))
-        assert backend.get(b"Urita") == b"a user"

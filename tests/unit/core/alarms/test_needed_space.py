@@ -46,7 +46,7 @@ def test_deleting_all_keys_takes_no_more_than_estimated(key_bytes, is_shared, tm
         def files_after(transaction):
             transaction.end()
             store.flush()
-            backend.compact(b"", b"r")
+            backend.compact()
             return backend.files_bytes()
 
         puts = store.transaction()
