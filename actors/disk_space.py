@@ -3,8 +3,9 @@
 On each tick, it measures the free space, and sends the resulting limits to the listeners and the raft core.
 core/alarms/disk_space.py decides on them.
 
-A full disk concerns only one member. So no alarm is raised in the cluster's state, which would block writes to all
-others and remain until an operator clears it. Instead, the listeners report it like an alarm while it lasts.
+A full disk concerns only one member, as long as a majority has space (core/raft/growth.py). So no alarm is raised in
+the cluster's state, which would block writes to all others and remain until an operator clears it. Instead, the
+listeners report it like an alarm while it lasts.
 """
 
 from __future__ import annotations
@@ -88,14 +89,16 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._clock = clock
         self._logger = logger
         self._observers: list[Address[DiskSpaceUpdate]] = []
-        self._writers_count = 0
-        self._reported = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
+        self._writers: list[Address[DiskSpaceUpdate]] = []
+        self._reported = self._admitted = DiskSpaceUpdate(BOUNDLESS_BYTES, BOUNDLESS_BYTES)
+        """The space on this disk, and the part of it that a majority of the members has, too."""
         self._log_space_reported = BOUNDLESS_BYTES
         self._store = StoreSizeUpdate(0, 0, 0, 0)
         self._excess_bytes = BOUNDLESS_BYTES
         self._log_failed = self._measured_after_failure = False
         self._log_is_full = False
         """Whether a write of the log failed again after a measurement, which releases reserved space if needed."""
+        self._refuses_for_others = False
         self._reserving = False
         self._is_starting = True
 
@@ -125,9 +128,8 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 missing = Sample("actcd_disk_missing_bytes", self._space_warning.missing_bytes)
                 message.reply_to.tell(Collected(message.round, [refuses, missing]))
             case ObserveDiskSpace():
-                self._observers.append(message.observer)
-                self._writers_count += message.writes
-                message.observer.tell(self._reported)
+                (self._writers if message.writes else self._observers).append(message.observer)
+                message.observer.tell(self._admitted if message.writes else self._reported)
             case _:
                 assert_never(message)
 
@@ -153,7 +155,7 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
     def _measure(self, *, is_scarce: bool) -> None:
         # Each actor measures its own part and sends the result back.
         self._apply.tell(ReportStoreSize(self.actor_ref, is_scarce, self._excess_bytes))
-        self._raft.tell(ReportUnapplied(self.actor_ref))
+        self._raft.tell(ReportUnapplied(self.actor_ref, self._reported.growth_room))
 
     def _update(self, unapplied: UnappliedEntries) -> None:
         measured = None if self._reserving else self._reserve.measure()
@@ -190,8 +192,9 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
             now = DiskSpaceUpdate(space.growth_bytes, space.deletion_bytes, space.is_waiting)
         else:
             now = DiskSpaceUpdate(0, 0)
-        if now != self._reported or 0 < now.growth_bytes < BOUNDLESS_BYTES:
+        if now != self._reported:
             self._report(now, min(free_bytes, log_free_bytes))
+        self._admit(now if unapplied.alone else now.within(unapplied.majority_growth_room))
 
     def _resize_reserve(self, held_bytes: int, size_bytes: int) -> None:
         is_starting, self._is_starting = self._is_starting, False
@@ -218,6 +221,21 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 self._logger.error("the disk is nearly full; only requests that free space are accepted", **fields)
             else:
                 self._logger.info("there is space on the disk again; writes are accepted", free_bytes=free_bytes)
-        share = now._replace(growth_bytes=now.growth_bytes // max(1, self._writers_count))
         for observer in self._observers:
-            observer.tell(share)
+            observer.tell(now)
+
+    def _admit(self, now: DiskSpaceUpdate) -> None:
+        """Divide the space among the listeners. A finite one is sent again, because they subtract their writes."""
+        before, self._admitted = self._admitted, now
+        is_for_others = now.refuses_growth and not self._reported.refuses_growth
+        if is_for_others and not self._refuses_for_others:
+            self._logger.error(
+                "too few other members have disk space; only requests that free space are accepted",
+                advice="delete keys and compact, or provide space at the members whose disks are nearly full",
+            )
+        elif self._refuses_for_others and not now.refuses_growth:
+            self._logger.info("a majority of the members has disk space again; writes are accepted")
+        self._refuses_for_others = is_for_others
+        if now != before or 0 < now.growth_bytes < BOUNDLESS_BYTES:
+            for writer in self._writers:
+                writer.tell(now._replace(growth_bytes=now.growth_bytes // len(self._writers)))

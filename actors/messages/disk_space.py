@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect
+from actcd.core.raft import growth
 
 if TYPE_CHECKING:
     from actcd.actors.messages.serve import DiskSpaceUpdate
@@ -32,6 +33,8 @@ class UnappliedEntries(NamedTuple):
     size_bytes: int
     alone: bool
     """Whether there are no other members that could send entries."""
+    majority_growth_room: int = growth.BOUNDLESS
+    """See core/raft/growth.py."""
 
 
 class StoreSizeUpdate(NamedTuple):

@@ -108,6 +108,8 @@ class ReportUnapplied(NamedTuple):
     """Send the size of the log's entries that are not in the store yet to *reply_to*."""
 
     reply_to: Address[UnappliedEntries]
+    growth_room: int
+    """That of this member's disk (core/raft/growth.py)."""
 
 
 class Stable(NamedTuple):

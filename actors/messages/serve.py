@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from actcd.actors.messages.common import MembershipUpdate, PeerActivityUpdate, Reply, SoftState, Tick
 from actcd.actors.messages.metrics import Collect
 from actcd.actors.messages.usage import ListenerUpdate
+from actcd.core.raft import growth
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -122,6 +123,17 @@ class DiskSpaceUpdate(NamedTuple):
     def refuses_growth(self) -> bool:
         """Whether only requests that free space are accepted."""
         return self.growth_bytes == 0 and not self.is_waiting
+
+    @property
+    def growth_room(self) -> int:
+        """See core/raft/growth.py."""
+        return growth.REFUSED if self.refuses_growth else self.growth_bytes
+
+    def within(self, growth_room: int) -> DiskSpaceUpdate:
+        """Return this space with at most that room for growth."""
+        if self.growth_room <= growth_room:
+            return self
+        return DiskSpaceUpdate(max(growth_room, 0), self.entries_bytes, growth_room == 0)
 
 
 class KeepAliveResults(NamedTuple):

@@ -17,6 +17,7 @@ from actcd.actors.messages.worker import Work
 from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, GROWN_PER_BYTE, SHORTAGE_S_MAX, DiskSpaceMonitor
 from actcd.core.alarms.quota_warning import QuotaWarning
 from actcd.core.metrics import Sample
+from actcd.core.raft import growth
 from actcd.storage.reserve import ReserveFile
 from tests.actors.dispatcher import TestDispatcher
 from tests.support.fakes import FakeMailbox
@@ -55,7 +56,7 @@ class Disk:
             FakeMailbox(),
         )
         self.measured_bytes = self.store_bytes = 10 * RESERVE_BYTES
-        self.unapplied_bytes = 0
+        self.unapplied_bytes, self.is_alone, self.majority_growth_room = 0, True, growth.BOUNDLESS
         self.needed_bytes, self.emptying_bytes = -(1 << 40), 0
         self.lacks_space = False
         self.is_published = True
@@ -101,7 +102,8 @@ class Disk:
                 StoreSizeUpdate(1, size_bytes, self.needed_bytes, self.emptying_bytes, 0, self.lacks_space)
             )
         for asked in self.raft.of(ReportUnapplied):
-            asked.reply_to.tell(UnappliedEntries(self.unapplied_bytes, alone=True))
+            self.growth_room = asked.growth_room
+            asked.reply_to.tell(UnappliedEntries(self.unapplied_bytes, self.is_alone, self.majority_growth_room))
         self.raft.messages = [each for each in self.raft.messages if not isinstance(each, ReportUnapplied)]
         self.dispatcher.run()
         for work in self.worker.take() if works else ():
@@ -115,6 +117,43 @@ def disk() -> Disk:
     disk = Disk()
     assert disk.listener.take() == [PLENTY]
     return disk
+
+
+@pytest.mark.parametrize(
+    ("room", "expected"), [(growth.REFUSED, DiskSpaceUpdate(0, SOME)), (0, WAITING), (1, DiskSpaceUpdate(1, SOME))]
+)
+def test_listeners_get_no_more_room_than_a_majority_has(disk, room, expected):
+    """The member's own report and its status stay those of its own disk. Otherwise the refusal would never end."""
+    seat = FakeMailbox()
+    disk.dispatcher.tell(disk.actor, ObserveDiskSpace(seat, writes=False))
+    disk.is_alone, disk.majority_growth_room = False, room
+    disk.tick()
+    disk.tick()
+    assert (disk.listener.take()[-1], seat.take(), disk.growth_room) == (expected, [PLENTY], growth.BOUNDLESS)
+    disk.majority_growth_room = growth.BOUNDLESS
+    disk.tick()
+    assert disk.listener.take() == [PLENTY]
+    for text in (
+        "too few other members have disk space; only requests that free space are accepted",
+        "a majority of the members has disk space again; writes are accepted",
+    ):
+        assert len(disk.dispatcher.logged(text)) == (room == growth.REFUSED)
+
+
+def test_a_majority_with_room_does_not_lift_the_limit_of_the_own_disk(disk):
+    disk.is_alone, disk.majority_growth_room = False, 1 << 20
+    disk.leave(200)
+    disk.tick()
+    assert disk.listener.take() == [WAITING]
+    disk.tick(60.0)
+    disk.tick()
+    assert (disk.listener.take(), disk.growth_room) == ([DiskSpaceUpdate(0, SOME)], growth.REFUSED)
+
+
+def test_a_member_that_is_alone_ignores_the_room_of_its_former_majority(disk):
+    disk.majority_growth_room = growth.REFUSED
+    disk.tick()
+    assert disk.listener.take() == []
 
 
 def test_a_store_that_waits_for_space_stops_all_writes(disk):

@@ -443,10 +443,11 @@ def test_a_follower_ignores_a_lost_message() -> None:
 def test_questions_are_answered_on_the_actors_own_thread() -> None:
     """No other thread may access the raft core."""
     raft, answer = alone(), FakeMailbox()
-    raft.tell(QueryRaft(7, RaftStatus(), answer), ReportUnapplied(answer))
+    raft.tell(QueryRaft(7, RaftStatus(), answer), ReportUnapplied(answer, 5))
     status, unapplied = answer.messages
     assert (status.token, status.outcome["commit"]) == (7, raft.node.commit)
     assert unapplied == UnappliedEntries(raft.node.log.bytes_after(raft.node.applied), alone=True)
+    assert raft.node.growth_room == 5
 
 
 def test_an_applied_change_changes_the_configuration() -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from actcd.core.raft import confchange, events, quorum
+from actcd.core.raft import confchange, events, growth, quorum
 from actcd.core.raft.fitness import Fitness
 from actcd.core.raft.messages import NO_NODE, Entry, EntryType, Message, MessageType, data_size
 from actcd.core.raft.read_index import Read, ReadOnlyQueue
@@ -107,6 +107,7 @@ class Leader(RoleBehaviour):
                 self.disk_filled()
         self._check_fitness()
         node.lag.best_applied = self._replication.best_applied()
+        node.majority_growth_room = self._replication.majority_growth_room()
         if self._heartbeat_elapsed >= node.config.heartbeat_ticks:
             self._heartbeat_elapsed = 0
             self._replication.owes_heartbeats = True
@@ -222,7 +223,7 @@ class Leader(RoleBehaviour):
         if progress is None:
             return
         progress.active = True
-        progress.applied = message.index
+        progress.applied, progress.growth_room = message.index, growth.decode(message.reject_hint)
         self._replication.answered_heartbeat(message.sender, progress)
         if message.context:
             self._reads.answered(message.sender, message.context)

@@ -15,7 +15,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.raft import confchange, events
+from actcd.core.raft import confchange, events, growth
 from actcd.core.raft.candidate import Candidate, PreCandidate
 from actcd.core.raft.election import ending_by, in_leader_lease
 from actcd.core.raft.follower import Follower
@@ -107,6 +107,8 @@ class RaftNode:
         """Whether writes have been pending for too long."""
         self.room_bytes = _BOUNDLESS_BYTES
         """Bytes of log that still fit on the disk."""
+        self.growth_room = self.majority_growth_room = growth.BOUNDLESS
+        """This member's room for growth (growth.py), and the last known one of a majority."""
         self.writes = UnstableWrites(log.last)
         self.lag = Lag(config.election_ticks, config.request_ticks)
         self._random = random

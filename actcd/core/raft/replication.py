@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.raft import confchange, events, quorum
+from actcd.core.raft import confchange, events, growth, quorum
 from actcd.core.raft.messages import Entry, Message, MessageType, Snapshot
 from actcd.core.raft.tracker import Progress, ProgressState
 from actcd.core.types import Index, MemberId
@@ -52,6 +52,17 @@ class Replication:
         """Return the highest applied index of the voters that respond; 0 if one of them does not report it."""
         indexes = [self._node.applied, *[each.applied for each in self._responding_voters()]]
         return max(indexes) if all(indexes) else 0
+
+    def majority_growth_room(self) -> int:
+        """Return the room of a majority of voters that respond. A silent one would not commit a deletion."""
+        node = self._node
+        rooms = [
+            growth.after_entries(each.growth_room, node.log.bytes_after(each.match))
+            for each in self._responding_voters()
+            if each.growth_room is not None
+        ]
+        room = growth.of_majority([node.growth_room, *rooms], len(node.conf_state.voters))
+        return node.majority_growth_room if room is None else room
 
     def _responding_voters(self) -> list[Progress]:
         others = [self.progress[voter] for voter in self._node.conf_state.voters if voter != self._node.id]
@@ -126,6 +137,7 @@ class Replication:
                         term=node.term,
                         index=Index(node.lag.best_applied),
                         commit=commit,
+                        reject_hint=growth.encode(node.majority_growth_room),
                         context=context,
                     )
                 )

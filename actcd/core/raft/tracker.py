@@ -27,6 +27,7 @@ class Progress:
         "active",
         "applied",
         "commit_sent",
+        "growth_room",
         "in_flight",
         "match",
         "next",
@@ -51,6 +52,8 @@ class Progress:
         """Whether the member responded in the period before the last quorum check."""
         self.applied = Index(0)
         """The applied index in its last response to a heartbeat; 0 if it reports none."""
+        self.growth_room: int | None = None
+        """The room for growth in that response (growth.py); None before the first."""
         self.snapshot_index = Index(0)
         """The index of the snapshot on its way. Invariant: it is 0 outside SNAPSHOT."""
         self.commit_sent = Index(0)

@@ -243,6 +243,8 @@ SECTIONS: Final = {
         Event("warn", "disk-filling", "the disk has too little free space for a copy of the store", "missing_bytes, files_bytes, advice", "writes continue, but this member could not [catch up](../sizing.md#disk) after a long absence"),
         Event("error", "disk-nearly-full", "the disk is nearly full; only requests that free space are accepted", "free_bytes, missing_bytes, advice", "acknowledged writes are not lost"),
         Event("warn", "quota-filling", "the store approaches its quota, at which writes stop", "percent, size_bytes, quota_bytes, advice", "data and history have passed 50, 75 or 90 % of `quota-backend-bytes`; usually `auto-compaction-retention` is missing or too long"),
+        Event("error", "disk-majority-full", "too few other members have disk space; only requests that free space are accepted", "advice", "this member has space, but the cluster could soon [not even delete](../failures.md#a-full-disk). A member that is down counts as one without space"),
+        Event("info", "", "a majority of the members has disk space again; writes are accepted"),
         Event("error", "store-lacks-space", "the disk has no space for the store's changes; they wait in memory", "size_bytes", "such as the tombstones of a large deletion; no writes are accepted until they fit, and reads continue"),
         Event("info", "", "the store's changes are written again"),
         Event("info", "", "there is space on the disk again; writes are accepted", "free_bytes"),

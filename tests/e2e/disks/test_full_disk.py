@@ -414,6 +414,32 @@ def test_a_member_with_a_full_disk_does_not_delay_the_cluster(tmp_path: Path) ->
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize("is_leader", [True, False])
+def test_a_member_with_a_larger_disk_rejects_puts_while_the_others_can_still_delete(tmp_path, is_leader):
+    with (
+        small_disk(tmp_path / "member1" / "data", 200 << 20),
+        small_disk(tmp_path / "member2" / "data", 200 << 20),
+        closing(Cluster(tmp_path, settings={"election-timeout": 3000}, proxied=False)) as cluster,
+    ):
+        cluster.found(3)
+        large, small, _ = cluster.members
+        with (
+            connect(cluster.leader().endpoint) as client,
+            connect((large if is_leader else small).endpoint) as next_one,
+        ):
+            target = next_one.maintenance.Status(rpc_pb2.StatusRequest(), timeout=CALL_TIMEOUT_S).header.member_id
+            client.maintenance.MoveLeader(rpc_pb2.MoveLeaderRequest(targetID=target), timeout=CALL_TIMEOUT_S)
+        with connect(large.endpoint) as client:
+            lease = client.lease.LeaseGrant(rpc_pb2.LeaseGrantRequest(TTL=500), timeout=CALL_TIMEOUT_S).ID
+            acknowledged = fill_with_keys(large, 500_000)
+            assert len(acknowledged) > 40
+            assert revisions(client) == acknowledged
+            assert "disk-majority-full" in large.log_path.read_text()
+            make_room(client, lease)
+        wait_for(lambda: accepts_a_put(large), 60.0, "writes work again")
+
+
+@pytest.mark.extended
 def test_old_segments_of_the_log_do_not_fill_the_disk(tmp_path):
     """The five that `max-wals` keeps are larger than this disk, so no deletion would free enough."""
     with small_disk(tmp_path / "disk", 256 << 20) as disk:
