@@ -12,6 +12,7 @@ import actcd.cli.cert.folder
 import actcd.cli.client.program
 import actcd.cli.serve.main
 import actcd.cli.tools.programs
+import actcd.config.file
 import actcd.daemon.seats.process  # noqa: F401 - the forks need not import these
 from actcd.archive.timelines import upkeep
 from actcd.archive.writing.jobs import maintain

@@ -28,6 +28,7 @@ SERVER.set_forkserver_preload(
         "actcd.cli.serve.main",
         "actcd.cli.serve.grpc_proxy",
         "actcd.cli.tools.programs",
+        "actcd.config.file",
         __name__,
     ]
 )

@@ -35,7 +35,7 @@ SHARED = {
         "StagedRecords",
     },
     "caches, in which any value is right": {"AuthRules", "RecordCache"},
-    "a view's state of the store, which never changes": {"StoreSnapshot", "SnapshotHandle"},
+    "a view's state of the store, which never changes": {"Rows", "SnapshotHandle", "StoreSnapshot"},
     "flags and tables that change by single operations": {"OpenSnapshots", "Quotas", "Reads", "RefusalGauge"},
     "objects with a lock": {"ClientTls", "Future", "Passwords", "ReserveFile", "ServerTls"},
     "objects that never change once they are in use": {"PosixFileSystem", "_Context"},
