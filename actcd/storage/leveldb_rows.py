@@ -15,14 +15,13 @@ from contextlib import contextmanager, suppress
 from threading import RLock
 from typing import TYPE_CHECKING, Final
 
-from actcd.core.mvcc.backend import batches
 from actcd.core.mvcc.key_encoding import LAYOUT
 from actcd.files.datasync import sync_path
 from actcd.files.errors import DISK_FULL_ERRNOS
 from actcd.storage.leveldb_errors import disk_full, expect_intact_tables, store_errors
 from actcd.storage.leveldb_files import RECORD_HEADER_BYTES, files_bytes, logs_in
 from actcd.storage.leveldb_opening import has_room_to_open, open_database
-from actcd.storage.rows import NO_ROWS
+from actcd.storage.rows import NO_ROWS, rows_of
 from actcd.storage.schema import DamagedStore
 
 if TYPE_CHECKING:
@@ -200,10 +199,7 @@ def _raise_failure(database: plyvel.DB) -> None:
 
 
 def _read(database: plyvel.DB) -> Rows:
-    rows = NO_ROWS
-    for some in batches(database.iterator(verify_checksums=True)):
-        rows = rows.changed(dict(some))
-    return rows.changed({CHECKSUM_KEY: None})
+    return rows_of(database.iterator(verify_checksums=True)).changed({CHECKSUM_KEY: None})
 
 
 def _checksum_of(rows: Rows) -> bytes:

@@ -9,18 +9,20 @@ from __future__ import annotations
 import marshal
 from bisect import bisect_right
 from collections import defaultdict
+from itertools import batched
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.core import crc32c
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
     Changes = Mapping[bytes, bytes | None]
     """None deletes a row."""
 
-PAGE_BYTES_MAX = 4096
-"""A larger page is divided into pages of half this size, or of one row."""
+PAGE_BYTES_MAX = 1024
+"""A larger page is divided into pages of half this size, or of one row. Each change decodes and encodes its page."""
+_FIRST_ROWS_PER_PAGE: Final = 20
 _ROW_OVERHEAD_BYTES: Final = 10
 _MARSHAL_VERSION: Final = 2
 """Later versions store equal objects once, so that the size of a page would not be that of its rows."""
@@ -61,6 +63,16 @@ class Rows(NamedTuple):
         return Rows(starts, pages, checksum, size_bytes)
 
 
+def rows_of(ascending: Iterable[tuple[bytes, bytes]]) -> Rows:
+    """Return these rows. That takes a third of the time of changed()."""
+    pages, checksum = _encode(b"", {}), 0
+    for number, some in enumerate(batched(ascending, _FIRST_ROWS_PER_PAGE, strict=False)):
+        page = dict(some)
+        checksum += sum(map(crc32c.checksum, page.values(), map(crc32c.checksum, page), strict=True))
+        pages |= _encode(some[0][0] if number else b"", page)
+    return Rows(list(pages), list(pages.values()), checksum, sum(map(len, pages.values())))
+
+
 def _change(page: dict[bytes, bytes], changes: Changes) -> int:
     """Apply *changes* to *page*, and return the difference of the checksum."""
     difference = 0
@@ -95,4 +107,4 @@ def _decode(page: bytes) -> dict[bytes, bytes]:
     return decoded
 
 
-NO_ROWS: Final = Rows([b""], [marshal.dumps({})], 0, len(marshal.dumps({})))
+NO_ROWS: Final = rows_of([])

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from actcd.storage import rows as module
-from actcd.storage.rows import NO_ROWS, PAGE_BYTES_MAX
+from actcd.storage.rows import NO_ROWS, PAGE_BYTES_MAX, rows_of
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -18,6 +18,7 @@ def test_each_version_agrees_with_a_dictionary(seed, monkeypatch):
         changes = {key: chance.choice(values) for key in chance.sample(keys, chance.choice((0, 1, 5, 150)))}
         rows, model = versions[-1]
         versions.append((rows.changed(changes), {k: v for k, v in (model | changes).items() if v is not None}))
+    versions += [(rows_of(sorted(model.items())), model) for _, model in versions]
     for rows, model in versions:
         start, stop = sorted(chance.sample(keys, 2))
         assert list(rows.scan(b"")) == sorted(model.items())
@@ -33,10 +34,10 @@ def test_the_checksum_depends_on_each_key_and_value():
 
 def test_a_change_copies_one_small_page_even_beside_a_large_row():
     rows = NO_ROWS.changed({b"L%04d" % number: b"lease" for number in range(2000)} | {b"L0500+": bytes(100_000)})
-    assert 2 * rows.size_bytes // PAGE_BYTES_MAX > len(rows.pages) > 10
+    assert 3 * rows.size_bytes // PAGE_BYTES_MAX > len(rows.pages) > 10
     for key in (b"L0500", b"L0501"):
         [copied] = set(rows.changed({key: b"other"}).pages) - set(rows.pages)
-        assert len(copied) <= PAGE_BYTES_MAX
+        assert len(copied) <= PAGE_BYTES_MAX, rows_of
 
 
 def test_deleted_rows_leave_no_pages():
