@@ -267,11 +267,12 @@ def test_files_that_only_a_view_keeps_do_not_count_and_end_with_it(tmp_path):
 
 
 def test_closing_cancels_a_job_and_waits_for_it(tmp_path, monkeypatch):
-    """LevelDB would crash the process if it were closed under the job."""
+    """Afterwards, nothing opens LevelDB again. Views have their rows in memory."""
     pair, is_rewriting = Pair(tmp_path / "db", Random(1)), Event()
     churn(pair, 50)
     pair.disk.flush()
     view = pair.disk.view().pin()
+    rows = list(view.bucket_items(Bucket.LEASE))
 
     def endless(_log, _run, _dead, rest):
         is_rewriting.set()
@@ -285,7 +286,8 @@ def test_closing_cancels_a_job_and_waits_for_it(tmp_path, monkeypatch):
         pair.backend.close()
         assert isinstance(job.exception(), JobCancelled)
     with pytest.raises(JobCancelled):
-        view.bucket_get(Bucket.LEASE, b"lease")
+        pair.backend.sync()
+    assert list(view.bucket_items(Bucket.LEASE)) == rows
 
 
 def test_views_stay_readable_while_other_threads_write_and_clean(tmp_path, monkeypatch):

@@ -60,7 +60,7 @@ def low_limit(many_files):
         ("migrate --to actcd --data-dir etcds", "imported indexed"),
         ("hashkv ours", "indexed hashed"),
         ("hashkv snapshot", "hashed imported indexed"),
-        ("defrag --data-dir ours", "ranges"),
+        ("defrag --data-dir ours", "cleaned"),
     ],
 )
 def test_a_command_succeeds_and_shows_a_bar_for_each_stage(line, stages, monkeypatch, capsys):
