@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 CHECKSUM_KEY: Final = LAYOUT + b"checksum"
 """Its row is only in LevelDB. A database that has had no batch since its creation or conversion lacks it."""
 GARBAGE_BYTES_MIN = 1 << 20
-"""No merge is due for less garbage."""
+"""The garbage that LevelDB may always have, so that a tiny database is not merged after each batch."""
 BOOKKEEPING_BYTES_MAX = 4 << 20
 """Growth of its files MANIFEST and LOG after which LevelDB is opened again, because only that shortens them."""
 _BELOW_ALL_KEYS: Final = b"\x00"
@@ -129,7 +129,7 @@ class LevelDbRows:
         with self._in_use() as database:
             expect_intact_tables(self._directory)  # LevelDB would not verify all that it reads from their mappings
             self.empty_log()
-            # A table of the lowest level is rewritten only together with one above it, which these rows make.
+            # LevelDB rewrites its lowest level only where a newer table overlaps it. These deletions span all keys.
             self.write({_BELOW_ALL_KEYS: None, _ABOVE_ALL_KEYS: None})
             database.compact_range(start=_BELOW_ALL_KEYS, stop=_ABOVE_ALL_KEYS)
             _raise_failure(database)

@@ -87,7 +87,7 @@ def _change(page: dict[bytes, bytes], changes: Changes) -> int:
 
 
 def _encode(start: bytes, page: dict[bytes, bytes]) -> dict[bytes, bytes]:
-    """Return one or more pages by their starts, of which the first is *start*."""
+    """Encode *page*, in several parts if it is too large. Map the lowest key of each part to its bytes."""
     whole = marshal.dumps(page, _MARSHAL_VERSION)
     if len(whole) <= PAGE_BYTES_MAX:
         return {start: whole}

@@ -40,7 +40,7 @@ _DERIVED: Final = b"a"
 _MANIFEST_ROW: Final = Struct(">QIII")
 _MARKS_AT_A_TIME: Final = 100_000
 _MERGED_BYTES_MAX: Final = 128 << 20
-"""The space that LevelDB may take meanwhile, for a merge of its own."""
+"""Allowance for a background merge of the old LevelDB, in the free space that the error of a full disk advises."""
 
 
 def prepare(database: plyvel.DB) -> tuple[Rows, list[ManifestRow]]:

@@ -42,7 +42,7 @@ class LargeDelivery:
         self.blocked: set[StreamId] = set()
         """The streams that were blocked when the revision arrived. It is not owed to them."""
         self.payers: list[Watcher] = []
-        """The watchers to which `actcd top` charges the work: one for each encoded message."""
+        """One recipient of each encoded message. `actcd top` counts the time of the encoding as theirs."""
         self._ranges = ranges
         self._piece_bytes_max = fragment_size_bytes // PIECES_PER_FRAGMENT
         self._bodies: dict[tuple[RangeWatchers, int], Body] = {}
