@@ -97,7 +97,8 @@ class LevelDbRows:
                 batch.put(key, value)
         batch.put(CHECKSUM_KEY, _checksum_of(result))
         batch.write()
-        self.rows, self._has_rows_in_log, self._is_merged = result, True, False
+        self.rows = result
+        self._has_rows_in_log, self._is_merged = True, False
         self.files_bytes += batch.approximate_size() + RECORD_HEADER_BYTES
 
     def sync(self) -> None:
@@ -137,7 +138,7 @@ class LevelDbRows:
             self._measure()
 
     def has_garbage(self, share: float) -> bool:
-        """Return whether more than this *share* of the files is garbage. LevelDB would keep tens of megabytes."""
+        """Return whether more than this *share* of the files is garbage that a merge would free."""
         self._measure()
         return not self._is_merged and (1 - share) * (self.files_bytes - GARBAGE_BYTES_MIN) > self.rows.size_bytes
 
@@ -174,7 +175,8 @@ class LevelDbRows:
         if database.get(CHECKSUM_KEY, verify_checksums=True) != _checksum_of(rows):
             stored, current = dict(_read(database).scan(b"")), dict(rows.scan(b""))
             changes: dict[bytes, bytes | None] = dict.fromkeys(stored.keys() - current.keys())
-            self._write(database, changes | dict(current.items() - stored.items()), rows)
+            changes.update(current.items() - stored.items())
+            self._write(database, changes, rows)
         return database
 
     def _measure(self) -> None:
