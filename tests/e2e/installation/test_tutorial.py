@@ -9,6 +9,7 @@ import select
 import signal
 import subprocess
 import sys
+import time
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
@@ -35,6 +36,7 @@ class Shell:
 
     def run(self, command):
         """Return the output of *command*, without the shell's notices about killed jobs."""
+        print(time.strftime("%T"), command)  # a failure then shows which steps were slow
         os.write(self.process.stdin.fileno(), f"{{ {command}\n}} 2>&1 </dev/null; printf '{END}'\n".encode())
         output = ""
         while not output.endswith(END):
@@ -68,6 +70,7 @@ def test_five_commands_precede_the_first_put():
     assert [command.startswith("actcd put") for command, _ in steps()].index(True) <= 5
 
 
+@pytest.mark.timeout(900)  # fifty steps, each of which may be slow
 def test_the_tutorial_runs_as_written(tmp_path):
     with ExitStack() as stack:
         ports = {f"{n}23{end}": stack.enter_context(reserve_port()).getsockname()[1] for n in "123" for end in (79, 80)}
