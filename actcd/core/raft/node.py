@@ -39,7 +39,6 @@ _WITHOUT_TERM: Final = frozenset({MessageType.PROPOSE, MessageType.READ_INDEX})
 # forwarded with the original sender, so they may return to it
 _MAY_COME_BACK: Final = _WITHOUT_TERM | {MessageType.TRANSFER_LEADER}
 _FROM_LEADER: Final = frozenset({MessageType.APPEND, MessageType.HEARTBEAT, MessageType.SNAPSHOT})
-_BOUNDLESS_BYTES: Final = 1 << 60
 _VOTES: Final = frozenset({MessageType.VOTE, MessageType.PRE_VOTE})
 
 
@@ -105,7 +104,7 @@ class RaftNode:
         self.election_timeout = 0
         self.disk_stalled = False
         """Whether writes have been pending for too long."""
-        self.room_bytes = _BOUNDLESS_BYTES
+        self.room_bytes = growth.BOUNDLESS
         """Bytes of log that still fit on the disk."""
         self.growth_room = self.majority_growth_room = growth.BOUNDLESS
         """This member's room for growth (growth.py), and the last known one of a majority."""
