@@ -72,7 +72,7 @@ class SavedIndexes:
         """Yield the pieces of a file. Raises OSError or ValueError."""
         path, crc = self._directory / name, 0
         if not exists(path):
-            raise ValueError(f"{path} is missing. A member deletes that file while its disk is full")
+            raise ValueError(f"{path} is missing. A member deletes that file while it needs the space")
         with open_file(path) as file:
             total_bytes = path.stat().st_size
             while len(header := file.read(_HEADER.size)) == _HEADER.size:

@@ -4,10 +4,11 @@ import errno
 
 import pytest
 
-from actcd.actors.apply.index_saver import RETRY_S, save_copy
+from actcd.actors.apply.index_saver import FILES_PER_QUOTA_MAX, RETRY_S, save_copy
 from actcd.actors.messages.apply import InstallSnapshot, ReportStoreSize
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.metrics import Collect, Collected
+from actcd.core.alarms.quota import DEFAULT_QUOTA_BYTES
 from actcd.core.mvcc.index.key_index import RECORD_COST_BYTES
 from actcd.core.mvcc.index.saving import SAVED_INDEX
 from actcd.core.mvcc.store import Store
@@ -59,7 +60,7 @@ def is_save(work):
 @pytest.fixture
 def machine(monkeypatch):
     save_indexes_often(monkeypatch, 3)
-    return Saving()
+    return Saving(quota_bytes=DEFAULT_QUOTA_BYTES)
 
 
 def test_an_index_is_saved_when_it_is_due_and_one_at_a_time(machine):
@@ -126,6 +127,72 @@ def test_an_index_that_a_full_disk_has_deleted_is_saved_again_when_there_is_spac
     assert machine.tick(100.0) == []
     machine.tell(ReportStoreSize(machine.listener, False, 1 << 30))
     assert len(machine.tick(101.0)) == saves_count
+
+
+def leave_room(machine, room_bytes):
+    """Let the current and the retired files be this much below their limit."""
+    files_bytes = int(FILES_PER_QUOTA_MAX * DEFAULT_QUOTA_BYTES) - room_bytes
+    machine.backend.files_bytes, machine.backend.retired_bytes = lambda: files_bytes - 100, lambda: 100
+
+
+def save_three(machine):
+    machine.put(b"a", b"b", b"c")
+    machine.finish(*machine.tick())
+    machine.work()
+    return machine.applier.store.key_index
+
+
+@pytest.mark.parametrize("spare_bytes", [0, 1])
+def test_a_save_needs_room_within_the_limit_of_the_files(machine, spare_bytes):
+    machine.put(b"a", b"b", b"c")
+    machine.write()
+    leave_room(machine, machine.applier.store.key_index.size_bytes + spare_bytes)
+    assert len(machine.tick()) == spare_bytes
+    machine.applier.close()
+    assert len(machine.backend.saved_indexes) == spare_bytes, "at a stop"
+
+
+@pytest.mark.parametrize("room_bytes", [0, 1])
+def test_the_index_is_deleted_before_changes_that_need_its_room_are_written(machine, room_bytes):
+    save_three(machine)
+    machine.put(b"d")
+    leave_room(machine, machine.applier.store.staging.unwritten_bytes + room_bytes)
+    assert (machine.tick(), len(machine.backend.saved_indexes)) == ([], room_bytes)
+
+
+@pytest.mark.parametrize("excess_bytes", [0, 1])
+def test_the_index_is_deleted_when_puts_lack_disk_space(machine, excess_bytes):
+    save_three(machine)
+    machine.tell(ReportStoreSize(machine.listener, False, excess_bytes))
+    assert (machine.tick(), len(machine.backend.saved_indexes)) == ([], excess_bytes)
+
+
+@pytest.mark.parametrize("spare_bytes", [0, 1])
+def test_the_old_index_is_deleted_first_if_the_new_one_fits_only_then(machine, spare_bytes):
+    index = save_three(machine)
+    machine.put(b"d", b"e", b"f")
+    machine.write()
+    leave_room(machine, index.size_bytes - index.saved_bytes + spare_bytes)
+    assert (machine.tick(), len(machine.backend.saved_indexes)) == ([], 1 - spare_bytes)
+    leave_room(machine, index.size_bytes + spare_bytes)
+    assert len(machine.tick()) == spare_bytes
+
+
+@pytest.mark.parametrize(("spare_bytes", "excess_bytes", "is_saved"), [(1, 1, True), (0, 1, False), (1, 0, False)])
+def test_a_running_save_ends_when_its_space_is_needed(machine, spare_bytes, excess_bytes, is_saved):
+    machine.put(b"a", b"b", b"c")
+    machine.write()
+    (save,) = machine.tick()
+    leave_room(machine, machine.applier.store.key_index.size_bytes + spare_bytes)
+    machine.tell(ReportStoreSize(machine.listener, False, excess_bytes))
+    machine.tick()
+    machine.finish(save)
+    assert (len(machine.backend.saved_indexes), machine.dispatcher.logged(FAILED)) == (is_saved, [])
+    leave_room(machine, 1 << 30)
+    machine.tell(ReportStoreSize(machine.listener, False, 1 << 30))
+    for again in machine.tick():
+        machine.finish(again)
+    assert len(machine.backend.saved_indexes) == 1
 
 
 def test_no_save_begins_within_an_entry(machine, monkeypatch):

@@ -134,11 +134,6 @@ class SimBackend(MemoryBackend):
         self._spend()
         return super().save_index(pieces, size_bytes, in_background=in_background)
 
-    def collect_garbage(self, fullness: float = 0.0, *, lacks_space: bool = False) -> None:
-        del fullness
-        if lacks_space:
-            self.saved_indexes = {}
-
     def _keep_old_versions(self, changes: Changes) -> None:
         if self.views_hold_snapshots and self.open_snapshots.count:
             for key, value in changes:

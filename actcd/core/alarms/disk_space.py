@@ -11,7 +11,7 @@ from math import inf
 from typing import Final, NamedTuple
 
 WRITTEN_PER_BYTE: Final = 3
-"""Write amplification: a byte is stored in the raft log, the store's log and its first table."""
+"""Write amplification: a byte is stored in the raft log, and in a record file, or in LevelDB's log and a table."""
 
 GROWN_PER_BYTE: Final = 16
 """The same for a put of a key with a lease and no value, including the space that is kept for its deletion."""

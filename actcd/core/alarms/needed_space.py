@@ -11,8 +11,8 @@ from typing import Final
 
 TOMBSTONE_OVERHEAD_BYTES: Final = 48
 """The size of a tombstone in its file and in that file's index, without its key."""
-LEASE_END_BYTES: Final = 80
-"""The size of a lease's deletion in LevelDB's log and tables. Each key may have a lease of its own."""
+LEASE_END_BYTES: Final = 32
+"""The size of a lease's deletion in LevelDB's log and in a table."""
 
 SNAPSHOT_FACTOR: Final = 1.55
 """A snapshot's size as a multiple of the data. Records of any one size leave at most a third of their pages empty.
@@ -29,9 +29,9 @@ def tombstones_bytes(keys_count: int, keys_bytes: int) -> int:
     return keys_bytes + TOMBSTONE_OVERHEAD_BYTES * keys_count
 
 
-def emptying_bytes(keys_count: int, keys_bytes: int) -> int:
-    """Like tombstones_bytes(), with the end of their leases. The saved index is deleted when space is short."""
-    return tombstones_bytes(keys_count, keys_bytes) + LEASE_END_BYTES * keys_count
+def emptying_bytes(keys_count: int, keys_bytes: int, leases_count: int) -> int:
+    """Like tombstones_bytes(), with the end of all leases."""
+    return tombstones_bytes(keys_count, keys_bytes) + LEASE_END_BYTES * leases_count
 
 
 def copying_bytes(snapshot_bytes: int, files_bytes: int = 0) -> int:

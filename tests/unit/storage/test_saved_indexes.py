@@ -234,7 +234,7 @@ def test_all_files_are_deleted_when_writes_lack_space(tmp_path, store, has_faile
     store.backend.save_index(PIECES, 0)
     if has_failed:
         store.backend._leveldb.close()
-    store.backend.collect_garbage(1.0, lacks_space=True)
+    store.backend.delete_indexes()
     assert names_in(tmp_path / "db") == set()
     assert served(Store.open(store.backend)) == served(store)
 

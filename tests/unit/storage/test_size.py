@@ -97,3 +97,30 @@ def test_a_slowly_grown_store_has_few_files(store):
         compact(store)
         store.backend.collect_garbage()
     assert len(store.backend.log.segments) <= 8
+
+
+def test_files_grow_with_the_log_between_two_bounds(store, monkeypatch):
+    monkeypatch.setattr(log, "FIRST_FILES_BYTES", 8000)
+    monkeypatch.setattr(log, "SEGMENT_SIZE_BYTES", 32_000)
+    for key in KEYS[:300]:
+        put(store, [key], bytes(860))
+    total_bytes = 0
+    for segment in store.backend.log.segments[:-1]:
+        assert segment.start_of(len(segment) - 1) < min(max(total_bytes // 4, 8000), 32_000) <= segment.end
+        total_bytes += segment.size_bytes
+    assert total_bytes > 5 * 32_000
+
+
+def test_replaced_files_count_until_their_last_reader_has_ended(store):
+    backend = store.backend
+    put(store, KEYS[:10], bytes(1000))
+    put(store, KEYS[:10], b"")
+    view, before_bytes = store.view().pin(), backend.log.files_bytes()
+    compact(store)
+    backend.log.finish_last()
+    backend.collect_garbage()  # the file has just lost records, and may lose more
+    backend.collect_garbage()
+    assert backend.retired_bytes() == before_bytes
+    del view
+    backend.collect_garbage()
+    assert backend.retired_bytes() == 0
