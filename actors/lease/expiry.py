@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.core.apply.write_admission import SLOWED_MOST_BYTES
-from actcd.core.mvcc.write_buffer import ROW_SIZE_BYTES
+from actcd.core.apply.write_admission import SLOWED_FROM_BYTES, SLOWED_MOST_BYTES
 from actcd.core.printable import logged_key
 
 if TYPE_CHECKING:
@@ -22,11 +21,11 @@ if TYPE_CHECKING:
 
 NAMED_MAX: Final = 5
 REVOKING_BYTES_MAX = 4 << 20
-"""No further lease is revoked while the proposed revocations will stage this much. That takes less than a tick with
-short keys, and half a second among millions of long ones."""
+"""No further lease is revoked while the proposed revocations cost this much, which takes less than a tick."""
 SMALL_BYTES_MAX = 1 << 20
 """A larger revocation also waits while the store is far behind with its writes. A smaller one may release a lock."""
-_ROWS_PER_KEY: Final = 5
+_KEY_COST_BYTES: Final = 1000
+"""The cost of deleting a key, in addition to its length."""
 
 
 class ExpiredLease(NamedTuple):
@@ -34,7 +33,7 @@ class ExpiredLease(NamedTuple):
     key: bytes
     """Its first key, if it has any."""
     size_bytes: int
-    """An estimate of the changes that its revocation stages."""
+    """An estimate of the cost of its revocation."""
 
 
 class Expiry(NamedTuple):
@@ -43,6 +42,7 @@ class Expiry(NamedTuple):
     term: Term
     chosen: Sequence[ExpiredLease]
     postponed: Sequence[LeaseId]
+    store_keeps_up: bool
 
 
 class ExpiredLeases(NamedTuple):
@@ -54,7 +54,8 @@ class ExpiredLeases(NamedTuple):
     """The leases whose revocations are proposed already."""
 
     def answer(self, applier: Applier) -> Expiry:
-        is_behind = applier.store.staging.unwritten_bytes >= SLOWED_MOST_BYTES
+        unwritten_bytes = applier.store.staging.unwritten_bytes
+        is_behind = unwritten_bytes >= SLOWED_MOST_BYTES
         revoking_bytes = sum(_described(applier, lease).size_bytes for lease in self.revoking)
         chosen, postponed = [], []
         for each in (_described(applier, lease) for lease in self.due):
@@ -63,13 +64,13 @@ class ExpiredLeases(NamedTuple):
             else:
                 chosen.append(each)
                 revoking_bytes += each.size_bytes
-        return Expiry(self.term, tuple(chosen), tuple(postponed))
+        return Expiry(self.term, tuple(chosen), tuple(postponed), unwritten_bytes <= SLOWED_FROM_BYTES)
 
 
 def _described(applier: Applier, lease: LeaseId) -> ExpiredLease:
     keys = applier.lease_keys(lease)
     key = keys.first_from(b"") or b""
-    return ExpiredLease(lease, key, len(keys) * (len(key) + _ROWS_PER_KEY * ROW_SIZE_BYTES))
+    return ExpiredLease(lease, key, len(keys) * (len(key) + _KEY_COST_BYTES))
 
 
 def log_expired(logger: BoundLogger, expired: Sequence[ExpiredLease], ttls_s: Sequence[int | None]) -> None:

@@ -10,7 +10,7 @@ from tests.actors.lease_rig import Leases, role
 from tests.support.entries import Log
 
 KEY_BYTES = 1002
-"""What the deletion of each key stages."""
+"""What the deletion of each key costs."""
 
 
 def expiring(*keys_counts):
@@ -33,6 +33,18 @@ def test_further_leases_wait_until_the_proposed_revocations_are_applied(monkeypa
     leases.dispatcher.tell(leases.actor, Revoked(first))
     leases.pass_time(EXPIRY_CHECK_S / 5)  # the next tick
     assert leases.revoked() == [*first, len(first) + 1]
+
+
+@pytest.mark.parametrize(("more_bytes", "at_once"), [(0, [3]), (-1, [])])
+def test_further_leases_follow_without_a_tick_while_the_store_keeps_up(monkeypatch, more_bytes, at_once):
+    monkeypatch.setattr(expiry, "REVOKING_BYTES_MAX", 2 * KEY_BYTES)
+    leases = expiring(1, 1, 2, 1)
+    monkeypatch.setattr(expiry, "SLOWED_FROM_BYTES", leases.applier.store.staging.unwritten_bytes + more_bytes)
+    leases.pass_time(20)
+    for revoked, proposed in ((1, [1, 2]), (2, [1, 2, *at_once])):
+        leases.dispatcher.tell(leases.actor, Revoked([revoked]))
+        leases.answer()
+        assert leases.revoked() == proposed
 
 
 @pytest.mark.parametrize(("more_bytes", "first"), [(0, [2]), (1, [1, 2])])

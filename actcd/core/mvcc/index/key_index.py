@@ -79,10 +79,15 @@ class KeyIndex(KeyTree):
 
     def copy(self) -> KeyIndex:
         """Return a copy for reading. It takes microseconds, because it shares what does not change."""
-        copied = KeyIndex()
+        copied = self.history_copy()
         self.share_with(copied)
-        copied.history, copied.reads, copied.revision = self.history.copy(), self.reads, self.revision
         copied.live_count, copied.live_bytes, copied.stored_bytes = self.live_count, self.live_bytes, self.stored_bytes
+        return copied
+
+    def history_copy(self) -> KeyIndex:
+        """Return a copy without keys. Unlike after copy(), no block has to be copied before its next change."""
+        copied = KeyIndex()
+        copied.history, copied.reads, copied.revision = self.history.copy(), self.reads, self.revision
         return copied
 
     def bounds(self, key: bytes, range_end: bytes) -> tuple[Cursor, Cursor]:

@@ -8,6 +8,7 @@ from actcd.core.lease.lease_store import LeaseStore
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.store import Store
 from actcd.core.steps import finish
+from actcd.proto.kv_pb2 import KeyValue
 from actcd.proto.rpc_pb2 import DeleteRangeResponse
 from tests.support.large_revisions import make_revisions_large
 
@@ -71,3 +72,18 @@ def test_a_revocation_stores_the_same_as_single_deletions(attached):
     finish(member.kv.delete_keys(member.leases.revoke(LEASE)))
     assert member.backend.reads_count == FIRST_READS_COUNT
     assert member.state() == reading.state()
+
+
+def test_its_events_keep_previous_values_without_sharing_the_keys():
+    """The store would have to copy each shared block before its next change."""
+    member = Member([])
+    member.kv.take_changes()
+    owner = member.store.key_index.owner
+    finish(member.kv.delete_range(b"k", b"l"))
+    [change] = member.kv.take_changes()
+    assert member.store.key_index.owner is owner
+    member.kv.put(KEYS[0], b"later")
+    member.store.begin_compaction(member.store.revision)
+    while not member.store.compaction_step(1000):
+        member.store.flush()
+    assert [KeyValue.FromString(event.prev_kv).key for event in change.events] == KEYS
