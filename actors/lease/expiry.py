@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from actcd.core.apply.write_admission import SLOWED_FROM_BYTES, SLOWED_MOST_BYTES
+from actcd.core.apply.write_admission import SLOWED_MOST_BYTES
 from actcd.core.printable import logged_key
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ class Expiry(NamedTuple):
     term: Term
     chosen: Sequence[ExpiredLease]
     postponed: Sequence[LeaseId]
-    store_keeps_up: bool
+    is_store_behind: bool
 
 
 class ExpiredLeases(NamedTuple):
@@ -54,17 +54,17 @@ class ExpiredLeases(NamedTuple):
     """The leases whose revocations are proposed already."""
 
     def answer(self, applier: Applier) -> Expiry:
-        unwritten_bytes = applier.store.staging.unwritten_bytes
-        is_behind = unwritten_bytes >= SLOWED_MOST_BYTES
+        is_behind = applier.store.staging.unwritten_bytes >= SLOWED_MOST_BYTES
         revoking_bytes = sum(_described(applier, lease).size_bytes for lease in self.revoking)
         chosen, postponed = [], []
-        for each in (_described(applier, lease) for lease in self.due):
-            if revoking_bytes >= REVOKING_BYTES_MAX or (is_behind and each.size_bytes > SMALL_BYTES_MAX):
-                postponed.append(each.lease)
+        for lease in self.due:
+            each = _described(applier, lease) if revoking_bytes < REVOKING_BYTES_MAX else None
+            if each is None or (is_behind and each.size_bytes > SMALL_BYTES_MAX):
+                postponed.append(lease)
             else:
                 chosen.append(each)
                 revoking_bytes += each.size_bytes
-        return Expiry(self.term, tuple(chosen), tuple(postponed), unwritten_bytes <= SLOWED_FROM_BYTES)
+        return Expiry(self.term, tuple(chosen), tuple(postponed), is_behind)
 
 
 def _described(applier: Applier, lease: LeaseId) -> ExpiredLease:

@@ -35,16 +35,15 @@ def test_further_leases_wait_until_the_proposed_revocations_are_applied(monkeypa
     assert leases.revoked() == [*first, len(first) + 1]
 
 
-@pytest.mark.parametrize(("more_bytes", "at_once"), [(0, [3]), (-1, [])])
-def test_further_leases_follow_without_a_tick_while_the_store_keeps_up(monkeypatch, more_bytes, at_once):
+@pytest.mark.parametrize(("more_bytes", "at_once"), [(0, []), (1, [3])])
+def test_further_leases_follow_without_a_tick_unless_the_store_is_far_behind(monkeypatch, more_bytes, at_once):
     monkeypatch.setattr(expiry, "REVOKING_BYTES_MAX", 2 * KEY_BYTES)
-    leases = expiring(1, 1, 2, 1)
-    monkeypatch.setattr(expiry, "SLOWED_FROM_BYTES", leases.applier.store.staging.unwritten_bytes + more_bytes)
+    leases = expiring(1, 1, 1, 1)
+    monkeypatch.setattr(expiry, "SLOWED_MOST_BYTES", leases.applier.store.staging.unwritten_bytes + more_bytes)
     leases.pass_time(20)
-    for revoked, proposed in ((1, [1, 2]), (2, [1, 2, *at_once])):
-        leases.dispatcher.tell(leases.actor, Revoked([revoked]))
-        leases.answer()
-        assert leases.revoked() == proposed
+    leases.dispatcher.tell(leases.actor, Revoked([1]))
+    leases.answer()
+    assert leases.revoked() == [1, 2, *at_once]
 
 
 @pytest.mark.parametrize(("more_bytes", "first"), [(0, [2]), (1, [1, 2])])

@@ -6,10 +6,12 @@ from random import Random
 import pytest
 
 from actcd.core.mvcc.store import Store
+from actcd.storage import leveldb_batch_writer, pace
 from actcd.storage.bbolt.export import export
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.received_snapshot import replace_store
 from actcd.storage.records import cleaning, log
+from tests.support.large_revisions import make_revisions_large
 
 KEYS = [Random(number).randbytes(100) for number in range(2000)]
 SHAPES = pytest.mark.parametrize("value", [b"", bytes(1000)], ids=["half in tables", "mostly records"])
@@ -124,3 +126,18 @@ def test_replaced_files_count_until_their_last_reader_has_ended(store):
     del view
     backend.collect_garbage()
     assert backend.retired_bytes() == 0
+
+
+@pytest.mark.parametrize(("more_bytes", "rests"), [(0, False), (1, True)])
+def test_a_deletion_that_holds_up_writes_is_written_without_rests(store, monkeypatch, more_bytes, rests):
+    make_revisions_large(monkeypatch, events_count=1)
+    put(store, KEYS[:10], b"")
+    before_bytes, deletion, slept = store.staging.all_records_bytes, store.transaction(), []
+    deletion.delete_range(b"\0", b"\0")
+    deletion.end()
+    limit_bytes = store.staging.all_records_bytes - before_bytes + more_bytes
+    monkeypatch.setattr(leveldb_batch_writer, "SLOWED_FROM_BYTES", limit_bytes)
+    monkeypatch.setattr(pace, "WORK_S", 0)
+    monkeypatch.setattr(pace.time, "sleep", slept.append)
+    store.flush()
+    assert bool(slept) == rests

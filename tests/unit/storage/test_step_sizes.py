@@ -50,7 +50,7 @@ class Reads:
             "core.mvcc.watch.event.EVENTS_AT_A_TIME": 16,
             "core.mvcc.watch.event.EVENT_BYTES_AT_A_TIME": 16 << 10,
             "storage.records.reader.READ_SIZE_BYTES_MAX": 2048,
-            "storage.records.reader._SIZES_AT_A_TIME": 64,
+            "storage.records.reader._LOOKUPS_AT_A_TIME": 64,
             "storage.records.reader.READ_SIZE_BYTES_MIN": 2048,
             "storage.records.segment.READ_SIZE_BYTES_MAX": 2048,
         }.items():

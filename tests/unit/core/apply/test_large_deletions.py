@@ -62,15 +62,15 @@ def test_a_range_is_read_only_for_previous_values(attached):
     assert member.state() == reading.state()
 
 
-@pytest.mark.parametrize("attached", [KEYS, KEYS[::2]])
-def test_a_revocation_stores_the_same_as_single_deletions(attached):
+@pytest.mark.parametrize(("attached", "reads_count"), [(KEYS, 0), (KEYS[::2], 0), (KEYS[:11], 0), (KEYS[:10], 10)])
+def test_a_revocation_stores_the_same_as_single_deletions(attached, reads_count):
     member, reading = Member(attached), Member(attached)
     transaction = reading.store.transaction(reading.leases)
     for key in attached:
         transaction.delete_range(key, b"")
     transaction.end()
     finish(member.kv.delete_keys(member.leases.revoke(LEASE)))
-    assert member.backend.reads_count == FIRST_READS_COUNT
+    assert member.backend.reads_count == reads_count
     assert member.state() == reading.state()
 
 
