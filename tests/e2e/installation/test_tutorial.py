@@ -70,7 +70,7 @@ def test_five_commands_precede_the_first_put():
     assert [command.startswith("actcd put") for command, _ in steps()].index(True) <= 5
 
 
-@pytest.mark.timeout(900)  # fifty steps, each of which may be slow
+@pytest.mark.timeout(900)  # above PATIENCE_S, so that a command that hangs is named
 def test_the_tutorial_runs_as_written(tmp_path):
     with ExitStack() as stack:
         ports = {f"{n}23{end}": stack.enter_context(reserve_port()).getsockname()[1] for n in "123" for end in (79, 80)}
