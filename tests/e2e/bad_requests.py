@@ -205,7 +205,7 @@ class BadJson:
         if random.random() < 0.12:
             odd = random.choice((None, True, 1, -1, 1.5, 1e30, "x", "", [], {}, [1], {"a": 1}, "1", "-5", "é"))
             if field.enum_type is not None and isinstance(odd, str):
-                return [odd]
+                return [[odd]]  # as an item of a list, too, it would be an unknown name
             return "5" if odd == "-5" and field.type == FieldDescriptor.TYPE_BYTES else odd
         if field.name in HARMLESS:
             number = random.choice(HARMLESS[field.name])

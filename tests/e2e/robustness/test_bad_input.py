@@ -199,6 +199,8 @@ def bad_stream(random: Random) -> Page:
     """A request for a stream that is probably invalid, with one value or several."""
     path, descriptor = random.choice(STREAM_ROUTES)
     bodies = [BadJson(random).body(descriptor) for _ in range(random.choice((1, 1, 1, 2, 3)))]
+    # 3.7 and actcd refuse a quoted number with a space. After the first value, no error shows that this was the cause.
+    bodies[1:] = [re.sub(rb'" (?=-?\d)', b'"', body) for body in bodies[1:]]
     if path == "watch" and random.random() < 0.5:
         bodies.append(b'{"create_request":{"key":"Z29vZA==","watch_id":"4242"}}')
     method = random.choice(("POST",) * 20 + ("GET", "PUT"))
