@@ -1,8 +1,8 @@
 """The history of all keys: for each change since the last compaction, the version that it has replaced.
 
 It is one sequence in the order of the changes. A put of a key that the index lacks replaces nothing, and has no entry.
-The entries of a key form a chain, which begins at its row. Each links to the previous one, and the nth entry also to
-the entry whose number is n without its lowest bit. So a search among 100,000 versions takes at most 150 links.
+The entries of a key form a chain, which begins at its row. Each links to the previous one, and also jumps to an earlier
+one, as in Myers' random-access stack. So a search among a million versions takes about 35 steps.
 
 Entries never change, and have lasting positions. So copies share them, and any thread may read a copy.
 """
@@ -55,7 +55,8 @@ class Replacements:
         at = self.end
         previous = jump = rows[row + LINK] if rows[row + LINK] >= self.first else i64(NO_LINK)
         depth: i64 = 1 if previous == NO_LINK else self.depth(previous) + 1
-        while jump != NO_LINK and self.depth(jump) > depth & (depth - 1):
+        jump_depth = depth - _jump_length(depth)
+        while jump != NO_LINK and self.depth(jump) > jump_depth:
             jump = self._follow(jump, _JUMP_AND_PLACE)
         number = (at >> _CHUNK_BITS) - (self.first >> _CHUNK_BITS)
         if number == len(self.chunks):
@@ -134,6 +135,19 @@ class Replacements:
     def _number(self, at: i64, field: i64) -> i64:
         chunk = self.chunks[(at >> _CHUNK_BITS) - (self.first >> _CHUNK_BITS)]
         return chunk[(at & (CHUNK_ENTRIES - 1)) * _WIDTH + field]
+
+
+def _jump_length(depth: i64) -> i64:
+    """Return the last term of *depth* as a sum of numbers 2**n - 1, of which each is as large as possible."""
+    term: i64 = 1
+    while term < depth:
+        term = 2 * term + 1
+    while term != depth:
+        if term < depth:
+            depth -= term
+        else:
+            term >>= 1
+    return term
 
 
 def _link(at: i64, earlier: i64) -> i64:

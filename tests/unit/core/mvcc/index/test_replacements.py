@@ -34,7 +34,7 @@ def busy_index(life_count, count=COUNT):
 @needs_sources
 @pytest.mark.parametrize("life_count", [COUNT + 1, 2, 700], ids=["overwritten", "comes and goes", "long lives"])
 def test_any_revision_is_found_with_few_links(life_count, links):
-    """A search passes each bit of the number of versions once, and for each at most all lower bits."""
+    """A search takes at most two steps for each bit of the number of versions, and a step tries two links."""
     index, numbers = busy_index(life_count)
     assert len(links) <= COUNT, "adding follows one link on average"
     last_life = max(each[0] for each in numbers.values() if each)
@@ -43,7 +43,7 @@ def test_any_revision_is_found_with_few_links(life_count, links):
         for revision in (first, first + 1, COUNT, COUNT + 1, *Random(first).sample(range(first, COUNT), 100)):
             links.clear()
             main, place = index.find(KEY, revision)
-            assert len(links) <= BITS * (BITS + 1)
+            assert len(links) <= 4 * BITS
             assert (main, place) == (revision if revision > 1 else 0, numbers[revision] is None)
             if expected := numbers[revision]:
                 found = index.numbers_at(index.locate(KEY), revision)
