@@ -81,5 +81,7 @@ class ClusterSearch:
                 consult_extensions(self.config, self._directory, extensions, self._given_up, self._logger)
 
     def completed(self, env: BootstrapEnv) -> BootstrapEnv:
-        """Return *env* with the cluster that was found, and the functions that reach other members."""
-        return env._replace(found=self._found, fetch_cluster=self._fetch, resolve=self._names.resolve)
+        """Return *env* with the cluster that was found, the functions that reach other members, and *given_up*."""
+        return env._replace(
+            found=self._found, fetch_cluster=self._fetch, resolve=self._names.resolve, given_up=self._given_up
+        )

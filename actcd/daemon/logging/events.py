@@ -200,7 +200,7 @@ SECTIONS: Final = {
         Event("info", "", "restarting local member", "local_member_id, cluster_id, revision, applied_index, commit_index", "the member has a log"),
         Event("info", "", "installing a snapshot that was received before the last stop", "index", "a crash interrupted its installation"),
         Event("info", "", "converting a store of an earlier release", "", "once, for [an earlier format](upgrading.md#formats)"),
-        Event("info", "", "building the key index", "stage, done, total", "every 5 s while a start reads the saved index, or the records that it lacks"),
+        Event("info", "", "preparing the store", "stage, done, total", "every 5 s while a start converts or defragments the store, installs a snapshot, or reads the saved index or the records that it lacks. A `total` of 0 is unknown. SIGTERM interrupts this work, and the next start repeats it"),
         Event("warn", "store-rebuilding", "derived the key index again from all records", "reason", "the saved index was missing or damaged, or a check had found errors. No data is lost, but the start took longer"),
         Event("warn", "index-unsaved", "failed to save the key index; the next start takes longer", "error", "the member tries again after a minute"),
         Event("warn", "join-peer-unreachable", "failed to get cluster response", "address, reason", "a joining member asks the members of the cluster one after the other until one responds"),

@@ -18,6 +18,7 @@ from actcd.core.mvcc.backend import batches
 from actcd.core.mvcc.data_size import size_of_record
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, LAYOUT, RECORDS, TOMBSTONE, after, place_of_key, record_start
 from actcd.core.mvcc.record import key_of
+from actcd.core.progress import ReportProgress, counted
 from actcd.files.filesystem import DISK
 from actcd.storage.conversion.scans import get, scan
 from actcd.storage.leveldb_errors import disk_full
@@ -67,9 +68,10 @@ def prepare(database: plyvel.DB) -> None:
                     database.delete(key)
 
 
-def records_bytes(database: plyvel.DB, log: RecordLog) -> int:
+def records_bytes(database: plyvel.DB, log: RecordLog, progress: ReportProgress) -> int:
     """Return the space that the copies need; 0 if no record is a row."""
-    return sum(size_of_record(place_of_key(at)[1], len(kv)) + BYTES_PER_FRAME for at, kv in _old_records(database, log))
+    records = counted(_old_records(database, log), progress, "records measured")
+    return sum(size_of_record(place_of_key(at)[1], len(kv)) + BYTES_PER_FRAME for at, kv in records)
 
 
 def _old_records(database: plyvel.DB, log: RecordLog) -> Iterator[tuple[bytes, bytes]]:
@@ -84,12 +86,12 @@ def _old_records(database: plyvel.DB, log: RecordLog) -> Iterator[tuple[bytes, b
         start = some[-1][0] + b"\x00"
 
 
-def copy_records(database: plyvel.DB, log: RecordLog, size_bytes: int) -> list[RecordSegment]:
+def copy_records(database: plyvel.DB, log: RecordLog, size_bytes: int, progress: ReportProgress) -> list[RecordSegment]:
     """Write the old records, which need *size_bytes*, to new files, and return these. Raises OSError."""
     directory = log.folder.parent
     if DISK.free_bytes(directory) < size_bytes + opening_bytes(directory):
         raise disk_full(directory)
-    records = _old_records(database, log)
+    records = counted(_old_records(database, log), progress, "records converted")
     has_derived_rows = get(database, _REBUILD_MARK) is None and has_applied_index(database)
     if has_derived_rows and _is_unchecked(database):
         records = ((at, kv) for at, kv in records if not _was_deleted(database, at, kv))

@@ -15,6 +15,7 @@ from mypy_extensions import i64
 
 from actcd.core.alarms.needed_space import MARGIN_BYTES
 from actcd.core.mvcc.key_encoding import LAYOUT, RECORDS, after, place_of_key
+from actcd.core.progress import ReportProgress, counted
 from actcd.core.sizes import human_size
 from actcd.files.errors import DISK_FULL_ERRNOS
 from actcd.storage.conversion import first_layout
@@ -60,14 +61,14 @@ def _kept_rows(database: plyvel.DB) -> dict[bytes, bytes]:
     return rows | dict(scan(database, after(_REMOVED), _DERIVED))
 
 
-def convert(database: plyvel.DB, log: RecordLog) -> None:
+def convert(database: plyvel.DB, log: RecordLog, progress: ReportProgress) -> None:
     """Close and convert the prepared *database*. Its *log* must be tidy. Raises StorageError or OSError."""
-    directory, copied_bytes = log.folder.parent, first_layout.records_bytes(database, log)
+    directory, copied_bytes = log.folder.parent, first_layout.records_bytes(database, log, progress)
     advised_bytes = copied_bytes + min(files_bytes(directory, "*.ldb"), _MERGED_BYTES_MAX) + MARGIN_BYTES
     rows = _kept_rows(database) | {VERSION_KEY: b"%d" % LAYOUT_VERSION}
-    _set_bits(database, log)
+    _set_bits(database, log, progress)
     try:
-        copies = first_layout.copy_records(database, log, copied_bytes) if copied_bytes else []
+        copies = first_layout.copy_records(database, log, copied_bytes, progress) if copied_bytes else []
         for segment in (*copies, *log.segments):
             rows.update(segment.row().encode())
         database.close()
@@ -81,10 +82,11 @@ def convert(database: plyvel.DB, log: RecordLog) -> None:
         ) from error
 
 
-def _set_bits(database: plyvel.DB, log: RecordLog) -> None:
+def _set_bits(database: plyvel.DB, log: RecordLog, progress: ReportProgress) -> None:
     """Mark the removed records in their files. A mark may have outlasted its record, and is then ignored."""
     reader = log.reader
-    for marks in batched(scan(database, _REMOVED, after(_REMOVED)), _MARKS_AT_A_TIME, strict=False):
+    all_marks = counted(scan(database, _REMOVED, after(_REMOVED)), progress, "removed records converted")
+    for marks in batched(all_marks, _MARKS_AT_A_TIME, strict=False):
         changes = vec[i64]([number for mark, _ in marks for number in place_of_key(mark)])
         for number, positions in reader.positions_of(changes).items():
             segment = reader.segments[number]

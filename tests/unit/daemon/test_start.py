@@ -8,6 +8,7 @@ import sys
 import structlog
 
 from actcd.core.mvcc.backend import MemoryBackend
+from actcd.core.progress import ignore_progress
 from actcd.daemon.bootstrap.storage import defragment
 from tests.support.linux import needs_linux
 
@@ -28,15 +29,15 @@ class Sparse(MemoryBackend):
     def files_in_use_bytes(self) -> int:
         return 10 * MEGABYTE
 
-    def compact(self, start: bytes | None = None, stop: bytes | None = None) -> None:
-        assert (start, stop) == (None, None)
+    def compact(self, progress: object) -> None:
+        assert progress is ignore_progress
         self.compactions += 1
         self.unused_bytes = 0
 
 
 def told_by(backend: Sparse, threshold_megabytes: int) -> list[str]:
     log = structlog.testing.LogCapture()
-    defragment(backend, threshold_megabytes, structlog.stdlib.BoundLogger(None, [log], {}))
+    defragment(backend, threshold_megabytes, structlog.stdlib.BoundLogger(None, [log], {}), ignore_progress)
     return [str(entry["event"]) for entry in log.entries]
 
 

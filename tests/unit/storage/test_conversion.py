@@ -14,6 +14,7 @@ from actcd.cli.tools.output import ProgressLine
 from actcd.core.mvcc.data_size import size_of_record
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, place_of_key
 from actcd.core.mvcc.store import Store
+from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.files.filesystem import DISK
 from actcd.storage import plyvel
 from actcd.storage.conversion import first_layout, replacement
@@ -40,6 +41,7 @@ from tests.support.second_layout import (
     write_half_compacted,
     write_second_layout,
 )
+from tests.support.sources import needs_sources
 
 each_copied_store = pytest.mark.parametrize("write", [write_first_layout, write_mixed])
 each_layout = pytest.mark.parametrize("write", [write_first_layout, write_mixed, write_second_layout])
@@ -72,6 +74,27 @@ def test_a_store_is_converted_once(tmp_path, write):
             assert backend.needs_conversion == is_first
             backend.accept()
             assert not backend.needs_conversion
+    expect_converted(tmp_path, records)
+
+
+@needs_sources
+@pytest.mark.parametrize(
+    ("write", "stage"),
+    [
+        (write_first_layout, "records measured"),
+        (write_mixed, "records converted"),
+        (write_half_compacted, "removed records converted"),
+    ],
+)
+def test_a_stop_interrupts_each_stage_and_loses_nothing(tmp_path, write, stage, monkeypatch):
+    def progress(own_stage, done, _total):
+        if (own_stage, done) == (stage, 2):
+            raise Cancelled
+
+    monkeypatch.setattr("actcd.core.progress._ITEMS_PER_REPORT", 1)
+    records = write(tmp_path)
+    with closing(open_leveldb(tmp_path, on_trial=True)) as backend, pytest.raises(Cancelled):
+        backend.accept(progress)
     expect_converted(tmp_path, records)
 
 

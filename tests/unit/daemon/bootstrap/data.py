@@ -44,7 +44,7 @@ class Backend(MemoryBackend):
 
     is_open = is_accepted = False
 
-    def accept(self):
+    def accept(self, _progress):
         self.is_accepted = True
 
     def close(self):

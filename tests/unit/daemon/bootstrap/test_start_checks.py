@@ -193,7 +193,7 @@ def test_a_start_defragments_the_store_if_that_is_set(monkeypatch):
     data, unused_bytes = founded(), [1 << 20]
     monkeypatch.setattr(data.backend, "files_in_use_bytes", lambda: 0)
     monkeypatch.setattr(data.backend, "files_bytes", lambda: sum(unused_bytes))
-    monkeypatch.setattr(data.backend, "compact", unused_bytes.clear)
+    monkeypatch.setattr(data.backend, "compact", lambda _progress: unused_bytes.clear())
     data.start(configured(features={"bootstrap_defrag_threshold_megabytes": 1}))
     assert not unused_bytes
 
