@@ -69,13 +69,14 @@ def edit(members, ended):
     return number
 
 
-def restore(members, snapshot):
+def restore(members, snapshot, copy):
     """Restore by hand, with the same names and URLs, so that the cluster gets the same id."""
     for member in members:
         member.kill()
         shutil.rmtree(member.data_dir)
         names = ("name", "data-dir", "initial-cluster", "initial-advertise-peer-urls")
         run("snapshot", "restore", snapshot, *(f"--{name}={member.config()[name]}" for name in names))
+    copy.delete("/fence")  # the mirror's step for a restore of its source. A running mirror could write it again
     for member in members:
         member.launch()
     for member in members:
@@ -159,8 +160,7 @@ def test_no_change_is_missed_and_no_refused_value_is_seen(tmp_path):
 
         edits_count = editor.result()
         for _ in range(2):  # the second time, the same change has the same revision
-            copy.delete("/fence")  # the mirror's step for a restore of its source
-            restore(cluster.members, tmp_path / "backup.db")
+            restore(cluster.members, tmp_path / "backup.db", copy)
             assert LAST not in contents(clients[0])
             wait_for(lambda: known_to(receiver) == contents(clients[0]), WAIT_S, "the receiver is rolled back")
             clients[0].put(LAST, 0)
