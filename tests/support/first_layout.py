@@ -14,10 +14,10 @@ from actcd.storage.schema import VERSION_KEY
 from tests.support.second_layout import LIVE, MARKS, history_key, to_second_layout
 
 
-def version(key, revision, *, live, number=1):
+def version(key, revision, *, live, number=1, sub=0):
     """Return the rows of one version in the first layout."""
     kv = encode_kv(key, revision - number + 1, revision, number, b"value", 0)
-    rows = {record_key(revision, 0): kv, history_key(key, revision, 0): b""}
+    rows = {record_key(revision, sub): kv, history_key(key, revision, sub): b""}
     return {**rows, LIVE + key: tagged(kv)} if live else rows
 
 

@@ -12,7 +12,7 @@ import pytest
 from actcd.cli.tools.offline import locate_store, open_store
 from actcd.cli.tools.output import ProgressLine
 from actcd.core.mvcc.data_size import size_of_record
-from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, place_of_key
+from actcd.core.mvcc.key_encoding import APPLIED_INDEX, RECORDS, Bucket, place_of_key
 from actcd.core.mvcc.store import Store
 from actcd.daemon.discovery.cancellation import Cancelled
 from actcd.files.filesystem import DISK
@@ -75,6 +75,17 @@ def test_a_store_is_converted_once(tmp_path, write):
             backend.accept()
             assert not backend.needs_conversion
     expect_converted(tmp_path, records)
+
+
+def test_a_store_that_needs_several_record_files_and_tables_is_converted_whole(tmp_path, monkeypatch):
+    monkeypatch.setattr("actcd.storage.records.log.SEGMENT_SIZE_BYTES", 600)
+    monkeypatch.setattr("actcd.storage.leveldb_opening.WRITE_BUFFER_SIZE_BYTES", 64 << 10)
+    monkeypatch.setattr("actcd.core.mvcc.backend.BATCH_SIZE_BYTES", 64 << 10)
+    rows = INTACT | {Bucket.AUTH_USERS.prefix + b"%d" % number: bytes(40_000) for number in range(6)}
+    for number in range(40):
+        rows |= version(b"k%d" % number, 7 + number // 4, live=True, sub=number % 4)
+    expect_converted(tmp_path, write_first_layout(tmp_path, rows))
+    assert min(len(list(tmp_path.glob(pattern))) for pattern in ("*.ldb", "records/*.records")) > 1
 
 
 @needs_sources

@@ -6,6 +6,7 @@ from itertools import pairwise
 from random import Random
 
 from actcd.core.mvcc.key_encoding import APPLIED_INDEX, LAYOUT
+from actcd.storage.conversion.scans import LAST_KEY
 from actcd.storage.leveldb import open_leveldb
 from actcd.storage.leveldb_opening import database_at
 from tests.support.second_layout import LIVE
@@ -29,6 +30,9 @@ def test_deleted_keys_of_the_first_layout_stay_deleted_if_leveldb_merges_before_
     random = Random(3)
     deleted = sorted(random.sample(range(KEYS_COUNT), KEYS_COUNT // 2))
     with database_at(str(tmp_path), is_new=True) as database:
+        database.put(
+            LAST_KEY, b""
+        )  # if the opening wrote it, the first merge would span all tables, and hide the fault
         write(database, range(KEYS_COUNT), lambda: random.randbytes(20))
         database.compact_range(start=b"\0", stop=b"\xff" * 8)
         with database.snapshot():
