@@ -206,6 +206,8 @@ class BadJson:
             odd = random.choice((None, True, 1, -1, 1.5, 1e30, "x", "", [], {}, [1], {"a": 1}, "1", "-5", "é"))
             if field.enum_type is not None and isinstance(odd, str):
                 return [[odd]]  # as an item of a list, too, it would be an unknown name
+            if field.name == "start_revision" and odd in (-1, "-5"):  # see HARMLESS
+                return 1
             return "5" if odd == "-5" and field.type == FieldDescriptor.TYPE_BYTES else odd
         if field.name in HARMLESS:
             number = random.choice(HARMLESS[field.name])

@@ -23,6 +23,7 @@ from tests.e2e.bad_callers import (
     CHANGES_MEMBERS,
     METHODS,
     QUICK,
+    UNREADABLE,
     WAITS_FOR_EVER,
     Caller,
     Page,
@@ -148,6 +149,9 @@ def test_invalid_calls_get_the_same_errors(server: Server, etcd: Server, seed: i
         merges = message is not None and repeats_oneof_member(method.input_type, payload)
         wanted = comparable(theirs.call(method, message.SerializeToString() if merges else payload, metadata))
         got = comparable(ours.call(method, payload, metadata))
+        if message is not None and wanted.text in UNREADABLE and got.code == "OK":  # keep the states equal
+            message.DiscardUnknownFields()
+            theirs.call(method, message.SerializeToString(), metadata)
         assert wanted.code != "UNAVAILABLE" or method.name in CHANGES_MEMBERS, (method.name, payload, wanted)
         if not agree(method, payload, wanted, got):
             sent = f"{payload[:120]!r}{'...' if len(payload) > 120 else ''}"

@@ -271,6 +271,11 @@ def metadata_of(token: str | None, name: str) -> tuple[tuple[str, str | bytes], 
     return () if token is None else ((name, token),)
 
 
+def refusal(reason: str) -> str:
+    """Return a watcher's cancel reason for the comparison. One that is no status, as for an empty range, stays."""
+    return as_code_and_text(reason) if reason.startswith("rpc error") else reason
+
+
 def watched(caller: Caller, payload: bytes, metadata: tuple[tuple[str, str | bytes], ...], *, answered: bool) -> Said:
     """Return the result of a request on a watch stream, including the first response if it must be *answered*."""
     call = caller.channel.stream_stream(
@@ -288,8 +293,9 @@ def watched(caller: Caller, payload: bytes, metadata: tuple[tuple[str, str | byt
     finally:
         stream.cancel()
     answer = pb.WatchResponse.FromString(content)
-    refused = answer.cancel_reason and as_code_and_text(answer.cancel_reason)
-    return Said("OK", f"created: {answer.created}, canceled: {answer.canceled} {refused}", content)
+    return Said(
+        "OK", f"created: {answer.created}, canceled: {answer.canceled} {refusal(answer.cancel_reason)}", content
+    )
 
 
 def asks(caller: Caller, case_method: MethodDescriptor, payload: bytes, metadata: tuple[Any, ...]) -> Said:
@@ -401,7 +407,7 @@ def told(body: str) -> str:
         return body
     if not isinstance(said, dict) or "error" not in said:
         reason = said.get("result", {}).get("cancel_reason", "") if isinstance(said, dict) else ""
-        return as_code_and_text(reason) if reason else ""
+        return refusal(reason)
     return str(said["error"]["message"] if isinstance(said["error"], dict) else said["error"])
 
 
