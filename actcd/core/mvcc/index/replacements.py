@@ -76,7 +76,7 @@ class Replacements:
         return self._number(at, _MAIN), self._number(at, _JUMP_AND_PLACE) & _LOW
 
     def replaced(self, at: i64) -> tuple[i64, i64]:
-        """Return main revision and place of what that change has replaced. Nothing is a tombstone at revision 0."""
+        """Return main revision and place of what that change has replaced; (0, 1) if the key had no record."""
         return self._number(at, _REPLACED_MAIN), self._number(at, _PREVIOUS_AND_REPLACED_PLACE) & _LOW
 
     def replaced_lease(self, at: i64) -> i64:
@@ -138,7 +138,10 @@ class Replacements:
 
 
 def _jump_length(depth: i64) -> i64:
-    """Return the last term of *depth* as a sum of numbers 2**n - 1, of which each is as large as possible."""
+    """Return how many entries of its chain the entry at *depth* jumps back.
+
+    Subtract the largest of 1, 3, 7, 15, ... that fits until nothing is left. The last one is the length.
+    """
     term: i64 = 1
     while term < depth:
         term = 2 * term + 1
