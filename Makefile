@@ -209,7 +209,7 @@ nemesis: compiled ## clusters of processes under kills, pauses, partitions and f
 nemesis-locks: compiled ## three `actcd lock` commands compete under the same faults, for MINUTES
 	$(BIN)/python -m tests.nemesis.locks --minutes $(or $(MINUTES),5) --seed $(or $(SEED),$(FROM)) $(if $(NAMES),--names)
 
-nemesis-queues: compiled ## consumers of queues are killed and paused under the same faults, for MINUTES
+nemesis-queues: compiled ## consumers of queues fail, and are killed, paused and replaced, under the same faults, for MINUTES
 	$(BIN)/python -m tests.nemesis.queues --minutes $(or $(MINUTES),5) --seed $(or $(SEED),$(FROM))
 
 # MEMBERS_PYTHON is the interpreter of another installation of actcd, which then runs the members.

@@ -91,6 +91,7 @@ nav:
           - levels.md
       - Program:
           - client.md
+          - queues.md
           - long-commands.md
           - embedding.md
           - extensions.md

@@ -61,8 +61,8 @@ if TYPE_CHECKING:
     from actcd.client.blocking.transaction import Transaction
     from actcd.client.blocking.watch import Watch
     from actcd.client.conditions import Condition, Key
-    from actcd.client.jobs import Job
     from actcd.client.operations import Delete, Get, Put, Txn, TxnResult
+    from actcd.client.queues.jobs import Job, JobInfo, QueueStatus
     from actcd.client.recipes import Contenders
     from actcd.client.settings import CallInfo
 
@@ -105,6 +105,7 @@ __all__ = [
     "InvalidRequest",
     "Item",
     "Job",
+    "JobInfo",
     "Key",
     "Lease",
     "LeaseInfo",
@@ -123,6 +124,7 @@ __all__ = [
     "Put",
     "PutResult",
     "Queue",
+    "QueueStatus",
     "Range",
     "Registration",
     "Reload",
@@ -166,13 +168,15 @@ _LATER: Final = {
     "DoubleBarrier": "blocking.barrier",
     "Election": "blocking.election",
     "Get": "operations",
-    "Job": "jobs",
+    "Job": "queues.jobs",
+    "JobInfo": "queues.jobs",
     "Key": "conditions",
     "Lease": "blocking.lease",
     "Lock": "blocking.lock",
     "PriorityQueue": "blocking.queue",
     "Put": "operations",
     "Queue": "blocking.queue",
+    "QueueStatus": "queues.jobs",
     "Range": "blocking.ranges",
     "Registration": "blocking.registration",
     "Stream": "blocking.stream",

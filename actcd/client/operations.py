@@ -11,10 +11,11 @@ from actcd.client.arguments import id_of
 from actcd.client.conditions import Condition, Key, compare_of
 from actcd.client.items import Item, Text, Value, encode, interval, item_of, strict_interval
 from actcd.client.log import warn_of_slash
+from actcd.client.queues.jobs import Acknowledgement, Addition
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
 
 __all__ = ["Condition", "Delete", "Get", "Key", "Operation", "Put", "Sort", "Txn", "TxnResult"]
 
@@ -136,7 +137,7 @@ class Txn(NamedTuple):
         return rpc.RequestOp(request_txn=request_of(self))
 
 
-type Operation = Put | Get | Delete | Txn
+type Operation = Put | Get | Delete | Txn | Addition | Acknowledgement
 
 
 class TxnResult(NamedTuple):
@@ -188,17 +189,45 @@ def collected(txn: Txn) -> Txn:
 
 def _operations(given: Iterable[Operation]) -> list[Operation]:
     operations: list[Any] = list(given)
-    if not all(hasattr(each, "encoded") for each in operations):
-        raise TypeError("then and otherwise are lists of Put, Get, Delete and Txn")
+    if not all(isinstance(each, Put | Get | Delete | Txn | Addition | Acknowledgement) for each in operations):
+        raise TypeError("then and otherwise are lists of Put, Get, Delete and Txn, and of the operations of queues")
     return operations
 
 
-def request_of(txn: Txn) -> rpc.TxnRequest:
-    """Convert *txn* to a TxnRequest."""
+def operations_in(txn: Txn) -> Iterator[Operation]:
+    """Yield the operations of both lists, with those of nested transactions in their place."""
+    for operation in (*txn.then, *txn.otherwise):
+        if isinstance(operation, Txn):
+            yield from operations_in(operation)
+        else:
+            yield operation
+
+
+def executed(txn: Txn, response: rpc.TxnResponse) -> Iterator[Operation]:
+    """Yield those operations_in() *txn* that have run."""
+    for operation, answer in zip(txn.then if response.succeeded else txn.otherwise, response.responses, strict=True):
+        if isinstance(operation, Txn):
+            yield from executed(operation, answer.response_txn)
+        else:
+            yield operation
+
+
+def request_of(txn: Txn, of_queues: Iterator[rpc.RequestOp] | None = None) -> rpc.TxnRequest:
+    """Convert *txn* to a TxnRequest.  *of_queues* has the encoded operations of queues, as operations_in() yields."""
+
+    def encoded(operation: Operation) -> rpc.RequestOp:
+        if isinstance(operation, Txn):
+            return rpc.RequestOp(request_txn=request_of(operation, of_queues))
+        if not isinstance(operation, Addition | Acknowledgement):
+            return operation.encoded()
+        if of_queues is None:
+            raise TypeError("the operations of queues work only in a client's txn() and transaction()")
+        return next(of_queues)
+
     return rpc.TxnRequest(
         compare=[compare_of(condition) for condition in txn.when],
-        success=[operation.encoded() for operation in txn.then],
-        failure=[operation.encoded() for operation in txn.otherwise],
+        success=[encoded(operation) for operation in txn.then],
+        failure=[encoded(operation) for operation in txn.otherwise],
     )
 
 

@@ -85,6 +85,11 @@ class Queueing(NamedTuple):
         )
 
 
+def is_bid(kv: KeyValue) -> bool:
+    """Whether *kv* stands for a holder or waiter of a lock or an election.  Such a key is named after its lease."""
+    return bool(kv.lease) and kv.key.endswith(b"/%x" % kv.lease)
+
+
 def prefix_of(name: str | bytes) -> bytes:
     """Return the prefix of the keys of a lock, an election or a double barrier."""
     if not encode(name):
@@ -151,6 +156,11 @@ def created_at(key: bytes, revision: int) -> rpc.Compare:
     return rpc.Compare(key=key, target=rpc.Compare.CREATE, result=rpc.Compare.EQUAL, create_revision=revision)
 
 
+def changed_at(key: bytes, revision: int) -> rpc.Compare:
+    """Return the condition that *key* was last put at *revision*; 0: that it does not exist."""
+    return rpc.Compare(key=key, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL, mod_revision=revision)
+
+
 def put_if_held(key: bytes, revision: int, value: bytes, lease_id: int) -> rpc.TxnRequest:
     """Return the transaction that sets the value of a key that is still the one created at *revision*."""
     put = rpc.PutRequest(key=key, value=value, lease=lease_id)
@@ -165,9 +175,8 @@ def create(key: bytes, value: bytes, lease_id: int = 0) -> rpc.TxnRequest:
 
 def take_key(key: bytes, mod_revision: int) -> rpc.TxnRequest:
     """Return the transaction that deletes a key; it succeeds for only one client."""
-    unchanged = rpc.Compare(key=key, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL, mod_revision=mod_revision)
     delete = rpc.DeleteRangeRequest(key=key)
-    return rpc.TxnRequest(compare=[unchanged], success=[rpc.RequestOp(request_delete_range=delete)])
+    return rpc.TxnRequest(compare=[changed_at(key, mod_revision)], success=[rpc.RequestOp(request_delete_range=delete)])
 
 
 def end_round(ready: bytes, ready_revision: int, last: bytes) -> rpc.TxnRequest:
@@ -176,11 +185,6 @@ def end_round(ready: bytes, ready_revision: int, last: bytes) -> rpc.TxnRequest:
     for operations in (request.success, request.failure):
         operations.add(request_delete_range=rpc.DeleteRangeRequest(key=last))
     return request
-
-
-def numbered(prefix: bytes) -> tuple[bytes, bytes]:
-    """Return the interval of the keys in which a digit follows *prefix*."""
-    return prefix + b"0", prefix_end(prefix + b"9")
 
 
 def last_key(key: bytes, end: bytes) -> rpc.RangeRequest:
@@ -192,19 +196,3 @@ def last_key(key: bytes, end: bytes) -> rpc.RangeRequest:
         sort_target=rpc.RangeRequest.KEY,
         sort_order=rpc.RangeRequest.DESCEND,
     )
-
-
-def sequence_guard(prefix: bytes) -> bytes:
-    """Return the key that each addition to a sequence changes.  Without it, Go's clients would overwrite values."""
-    return b"__" + prefix
-
-
-def next_in_sequence(prefix: bytes, last: rpc.RangeResponse, value: bytes) -> rpc.TxnRequest:
-    """Return the transaction that adds a key behind the *last* one; it fails if another client was quicker."""
-    number = int(last.kvs[0].key.rpartition(b"/")[2]) + 1 if last.kvs else 0
-    guard = sequence_guard(prefix)
-    unchanged = rpc.Compare(
-        key=guard, target=rpc.Compare.MOD, result=rpc.Compare.LESS, mod_revision=last.header.revision + 1
-    )
-    puts = [rpc.PutRequest(key=guard), rpc.PutRequest(key=prefix + b"/%016d" % number, value=value)]
-    return rpc.TxnRequest(compare=[unchanged], success=[rpc.RequestOp(request_put=put) for put in puts])

@@ -28,11 +28,13 @@ class Mirror(ExtensionActor):
     def copy(self, changes):
         # A request can arrive late, as from a former leader. The target ignores it if it has seen a later position.
         position = f"{self.node.term:020}/{changes.revision:020}"
-        writes = [Delete(event.key) if event.is_delete else Put(event.key, event.value) for event in changes.events]
+        # The key of a lock is named after its lease. A copy has none, and would hold the lock for ever.
+        events = [each for each in changes.events if not (each.lease and each.key.endswith(f"/{each.lease:x}"))]
+        writes = [Delete(event.key) if event.is_delete else Put(event.key, event.value) for event in events]
         if changes.is_reload:
             self.write(position, [])  # no late request may add a key after the next line
             copied = {item.key for item in self.target.range(prefix=self.options.prefix, keys_only=True)}
-            writes += [Delete(key) for key in copied - {event.key for event in changes.events}]
+            writes += [Delete(key) for key in copied - {event.key for event in events}]
         for start in range(0, len(writes), BATCH):
             self.write(position, writes[start : start + BATCH])
 

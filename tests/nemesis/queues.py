@@ -1,4 +1,6 @@
-"""Consumers of both queues are killed and paused under the nemesis: every job is done, by one holder at a time.
+"""Consumers of both queues fail, and are killed, paused and replaced, under the nemesis.
+
+Every job ends done or in the list of failed ones, and has one holder at a time.
 
     python -m tests.nemesis.queues [--minutes 5] [--seed 1]
 
@@ -22,11 +24,11 @@ from random import Random
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
-from actcd.client import Client, EtcdError
+from actcd.client import Client, EtcdError, Put
 from tests.e2e.cluster import Cluster, cluster_of
 from tests.e2e.harness import ROOT, wait_for
 from tests.nemesis.clients import Workload
-from tests.nemesis.consumer import TTL_S
+from tests.nemesis.consumer import ATTEMPTS, TTL_S, poison_of
 from tests.nemesis.faults import Nemesis
 from tests.nemesis.run import SETTINGS
 
@@ -57,7 +59,9 @@ def produce(client: Client, random: Random, is_over: threading.Event) -> set[int
         if is_over.wait(PUT_INTERVAL_S):
             break
         with suppress(EtcdError):
-            if job % 2:
+            if job % 4 == 1:
+                client.txn(then=[Put("last", job), plain.addition(job)])
+            elif job % 2:
                 plain.put(job)
             else:
                 ranked.put(job, random.randrange(3))
@@ -68,7 +72,7 @@ def produce(client: Client, random: Random, is_over: threading.Event) -> set[int
 def keep_consuming(
     arguments: list[str], random: Random, log: Path, is_over: threading.Event, is_drained: threading.Event
 ) -> Counter[str]:
-    """Run one consumer after another.  Until the faults are over, each is killed, some after a pause beyond the TTL."""
+    """Run one consumer after another.  Until the faults are over, each is killed or replaced, some after a pause."""
     counts: Counter[str] = Counter()
     command = [sys.executable, "-m", "tests.nemesis.consumer", *arguments]
     with log.open("ab") as out:
@@ -79,34 +83,66 @@ def keep_consuming(
                     is_over.wait(random.uniform(0, 3 * TTL_S))
                     consumer.send_signal(signal.SIGCONT)
                     counts["paused consumers"] += 1
-                if is_over.is_set():
-                    is_drained.wait()
-                else:
-                    counts["killed consumers"] += 1
-                consumer.kill()
-            assert consumer.returncode == -signal.SIGKILL, "a consumer has ended by itself"
+                while is_over.is_set() and consumer.poll() is None and not is_drained.wait(0.1):
+                    pass
+                end = random.choice((signal.SIGKILL, signal.SIGTERM))
+                counts["poisoned consumers" if consumer.poll() else f"consumers ended by {end.name}"] += 1
+                consumer.send_signal(end)
+            assert consumer.returncode in {0, -signal.SIGKILL, -signal.SIGTERM}, "a consumer has ended by itself"
     return counts
 
 
-def check(jobs: set[int], lines: list[dict[str, Any]]) -> Counter[str]:
-    """Return the statistics of a log.  Fails if a job was not done, or had two holders."""
+def check(jobs: set[int], done: set[int], failed: dict[int, int], lines: list[dict[str, Any]]) -> Counter[str]:
+    """Return the statistics of a log.  Fails if a job was lost, or had two holders.  *failed* has their attempts."""
     holders: dict[int, dict[int, dict[str, Any]]] = defaultdict(lambda: defaultdict(dict))
     for line in lines:
-        holders[line["job"]][line["revision"]] |= line
-    counts = Counter({"jobs": len(jobs)})
+        if "job" in line:
+            holders[line["job"]][line["revision"]] |= line
+        else:
+            for holder in (each for by_revision in holders.values() for each in by_revision.values()):
+                holder["is_closed"] = holder.get("is_closed") or (
+                    holder["process"] == line["closed"] and "end" not in holder
+                )
+    counts = Counter({"jobs": len(jobs), "failed jobs": len(failed)})
     for job in jobs | holders.keys():
         each = [holder for _, holder in sorted(holders[job].items())]
         done_count = sum("done_at" in holder for holder in each)
-        assert done_count or job not in jobs, f"job {job} was never done: {each}"
+        if job in failed:
+            assert failed[job] == ATTEMPTS, f"job {job} has failed after {failed[job]} attempts: {each}"
+            assert not any(map(is_final, each)), f"job {job} has failed after its deletion: {each}"
+        else:
+            assert not poison_of(job), f"the poison job {job} is lost: {each}"
+            assert job in done, f"job {job} was never done: {each}"
         for earlier, later in pairwise(each):
-            assert earlier["attempt"] < later["attempt"], f"an attempt was not counted: {each}"
+            assert earlier["attempt"] <= later["attempt"] <= ATTEMPTS, f"the count has fallen, or is too high: {each}"
+            if earlier["attempt"] == later["attempt"]:
+                assert earlier.get("is_closed"), f"an attempt was not counted: {each}"
+                counts["jobs given back"] += 1
             assert earlier.get("done_at", 0) < later["revision"], f"a former holder has written: {each}"
             assert earlier.get("held_s", 0) < later["began_s"], f"a job had two holders: {each}"
-            assert earlier.get("end") != "success", f"a job came back after its block: {each}"
+            assert not is_final(earlier), f"a job came back after its deletion: {each}"
         counts["jobs done more than once"] += done_count > 1
         counts.update(f"blocks ended by {holder.get('end', 'a kill')}" for holder in each)
     assert jobs, "no job was put"
     return counts
+
+
+def is_final(holder: dict[str, Any]) -> bool:
+    """Whether the holder was told that the job is deleted."""
+    return holder.get("end") == "success" or "is_acknowledged" in holder
+
+
+def failed_jobs(client: Client) -> dict[int, int]:
+    """Wait until only failed jobs are left, and discard them.  Return their attempts."""
+    queues, failed = [getattr(client, kind)(kind) for kind in KINDS], {}
+    wait_for(lambda: not any(any(each.status()[:3]) for each in queues), DRAIN_S_MAX, "all jobs have ended")
+    for queue in queues:
+        for job in queue.status().failed:
+            (item,) = client.range(job.key)
+            failed[int(item.value)] = job.attempts
+            assert queue.discard(job.key)
+    assert not any(client.count(prefix=kind) for kind in KINDS), "a key is left"
+    return failed
 
 
 def run(directory: Path, seed: int, seconds: float) -> Counter[str]:
@@ -126,13 +162,14 @@ def run(directory: Path, seed: int, seconds: float) -> Counter[str]:
                 nemesis.run(seconds)
                 is_over.set()
                 jobs = producer.result()
-                wait_for(lambda: not any(client.count(prefix=kind) for kind in KINDS), DRAIN_S_MAX, "no key is left")
+                failed = failed_jobs(client)
+                done = {int(item.value) for item in client.range(prefix="done/")}
             finally:
                 is_over.set()
                 is_drained.set()
         counts = sum((each.result() for each in consumers), Counter(faults=nemesis.faults_count))
     counts["killed leaders"] = nemesis.kills_count
-    counts.update(check(jobs, [json.loads(line) for line in log.read_text().splitlines()]))
+    counts.update(check(jobs, done, failed, [json.loads(line) for line in log.read_text().splitlines()]))
     return counts
 
 

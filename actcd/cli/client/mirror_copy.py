@@ -17,6 +17,7 @@ from actcd.client.errors import PermissionDenied, RequestTooLarge
 from actcd.client.items import interval
 from actcd.client.methods import PUT, RANGE, REPEATABLE_TXN, TIME_TO_LIVE
 from actcd.client.paging import pages_of
+from actcd.client.recipes import is_bid
 from actcd.core.restores import BUMP, REVISIONS_PER_S
 from actcd.proto import rpc_pb2 as rpc
 from actcd.proto.kv_pb2 import Event
@@ -108,6 +109,8 @@ class MirrorCopy:
         key = self.key_of(event.kv.key)
         if event.type == Event.DELETE:
             return rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=key)) if key else None
+        if is_bid(event.kv) and not has_etcds_name():  # without its lease, it would hold its lock for ever
+            return None
         if not key:
             raise CommandError(
                 f"the key {quote(event.kv.key)} would be empty without its prefix: delete it, or use --dest-prefix"

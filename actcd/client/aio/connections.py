@@ -18,6 +18,7 @@ from actcd.client.drivers.aio import Shield, interrupts_client, now
 from actcd.client.durations import wait_limit_s
 from actcd.client.errors import Closed, EtcdError
 from actcd.client.methods import RANGE, REPEATABLE_TXN, TXN
+from actcd.client.queues.sections import KnownQueues
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
     from actcd.client.items import Event
     from actcd.client.methods import Method
     from actcd.client.namespace import KeyNamespace
+    from actcd.client.queues.entries import Entry
+    from actcd.client.queues.layout import Layout
     from actcd.client.settings import Settings
     from actcd.proto import rpc_pb2 as rpc
 
@@ -50,6 +53,9 @@ class Connections(NamedTuple):
     membership: Membership
     workers: Workers
     updates: WaitingLists
+    known_queues: KnownQueues
+    overdue_jobs: dict[Layout, set[Entry]]
+    """The finished jobs of each queue that an outage has kept from being deleted."""
     namespace: KeyNamespace | None
     deadline_s: float = math.inf
     """The end of the operation that the calls belong to."""
@@ -75,7 +81,7 @@ class Connections(NamedTuple):
         renewer = Renewer(calls, workers)
         calls.on_other_cluster = renewer.check_all
         streams = WatchStreams(watches, workers)
-        return cls(calls, watches, streams, renewer, membership, workers, WaitingLists(), namespace)
+        return cls(calls, watches, streams, renewer, membership, workers, WaitingLists(), KnownQueues(), {}, namespace)
 
     def within(self, timeout_s: Duration | None) -> Self:
         """Return the same connections for an operation that ends after *timeout_s*; None: it has no limit."""
@@ -129,9 +135,9 @@ class Connections(NamedTuple):
         passage.leave(answer)
         return answer
 
-    async def read(self, request: rpc.RangeRequest) -> rpc.RangeResponse:
+    async def read(self, request: rpc.RangeRequest, timeout_s: Duration | None = None) -> rpc.RangeResponse:
         """Return the response to a linearizable read."""
-        response: rpc.RangeResponse = await self.call(RANGE, request, request.key, request.range_end)
+        response: rpc.RangeResponse = await self.call(RANGE, request, request.key, request.range_end, timeout_s)
         return response
 
     async def txn(

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from actcd.client.aio.commit import commit_with, note_executed
 from actcd.client.aio.conflicts import Attempts
 from actcd.client.arguments import id_of
 from actcd.client.drivers.aio import Lock
 from actcd.client.errors import Compacted, Conflict
 from actcd.client.items import Item, decode, encode, item_of
 from actcd.client.methods import RANGE
+from actcd.client.queues.jobs import Acknowledgement, Addition
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
+    from collections.abc import Awaitable, Callable, Iterable
     from typing import SupportsIndex
 
     from actcd.client.aio.connections import Connections
@@ -33,6 +35,7 @@ class AsyncTransaction:
         """Concurrent reads wait for the first one, which determines the revision."""
         self._read: dict[bytes, Item | None] = {}
         self._written: dict[bytes, rpc.PutRequest | None] = {}
+        self._included: list[Addition | Acknowledgement] = []
 
     async def get(self, key: Text) -> Item | None:
         """Read *key* within this transaction."""
@@ -62,10 +65,22 @@ class AsyncTransaction:
         """Delete *key*, once the function has returned."""
         self._written[encode(key)] = None
 
-    def request(self) -> rpc.TxnRequest | None:
-        """Return the transaction that commits the writes if the reads are current; None without writes."""
-        if not self._written:
-            return None
+    def include(self, operation: Addition | Acknowledgement) -> None:
+        """Run ``queue.addition()`` or ``job.acknowledgement()``, once the function has returned."""
+        if not isinstance(operation, Addition | Acknowledgement):
+            raise TypeError(f"include() takes queue.addition() or job.acknowledgement(), not {operation!r}")
+        self._included.append(operation)
+
+    async def _commit(self) -> bool:
+        """Return False after a conflict."""
+        if not (self._written or self._included):
+            return True
+        answer = await commit_with(self._connections, self._included, self.request)
+        note_executed(self._included if answer.succeeded else ())
+        return answer.succeeded
+
+    def request(self, others: Iterable[rpc.RequestOp] = ()) -> rpc.TxnRequest:
+        """Return the transaction that commits the writes and *others* if the reads are current."""
         request = rpc.TxnRequest()
         for name, item in self._read.items():
             compare = request.compare.add(key=name, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL)
@@ -75,6 +90,7 @@ class AsyncTransaction:
                 request.success.add(request_delete_range=rpc.DeleteRangeRequest(key=name))
             else:
                 request.success.add(request_put=put)
+        request.success.extend(others)
         return request
 
 
@@ -91,8 +107,7 @@ async def run[T](connections: Connections, function: Callable[[AsyncTransaction]
             if group.split(Compacted)[1] is not None:
                 raise
             continue
-        request = attempt.request()
-        if request is None or (await connections.txn(request, repeatable=False)).succeeded:
+        if await attempt._commit():  # noqa: SLF001 - not for programs
             return result
         await attempts.after_conflict()
     raise Conflict(f"others have changed what the transaction has read, {ATTEMPTS_MAX} times")

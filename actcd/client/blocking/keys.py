@@ -9,6 +9,7 @@ from operator import index
 from typing import TYPE_CHECKING, Literal, overload
 
 from actcd.client.arguments import id_of
+from actcd.client.blocking.commit import commit
 from actcd.client.blocking.conflicts import Attempts
 from actcd.client.blocking.lease import grant, renew_once, revoke
 from actcd.client.blocking.ranges import LevelPages, Pages, Range
@@ -261,8 +262,7 @@ class Keys:
     ) -> TxnResult:
         """Do *then* if all conditions hold, else *otherwise*, at one revision."""
         txn = collected(Txn(when, then, otherwise))
-        only_reads = all(isinstance(operation, Get) for operation in (*txn.then, *txn.otherwise))
-        return result_of(txn, self._connections.txn(request_of(txn), repeatable=only_reads, timeout_s=timeout))
+        return result_of(txn, commit(self._connections, txn, timeout))
 
     def update[V: str | bytes | int](
         self,

@@ -7,6 +7,7 @@ import math
 import os
 import sys
 from contextlib import suppress
+from copy import deepcopy
 from typing import TYPE_CHECKING, Final, Self
 
 from actcd.client.blocking.retries import Retries
@@ -19,7 +20,7 @@ from actcd.client.forks import notice_fork
 from actcd.client.items import name_of
 from actcd.client.lease_clock import LeaseClock, Renewal
 from actcd.client.log import AwaitReminder, logger
-from actcd.client.methods import GRANT, KEEP_ALIVE, REVOKE
+from actcd.client.methods import GRANT, KEEP_ALIVE, REVOKE, TXN
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -165,8 +166,16 @@ class Lease(Startable):
         """Make the lease a spare one.  It must have no keys, and no request in flight that could attach one."""
         renewal, self._renewal, self._process_id = self._renewal, None, 0
         if renewal is not None:
-            renewal.on_lost = None
+            renewal.on_lost = renewal.last_request = None
             self._connections.renewer.spares.add(renewal, self._requested_ttl_s, now())
+
+    def _set_last_request(self, request: rpc.TxnRequest | None) -> None:
+        """Set the transaction that is sent before the lease is revoked, for whatever reason.  It may be repeated."""
+        if request is not None and (namespace := self._connections.namespace) is not None:
+            request = deepcopy(request)
+            namespace.passages[TXN.path].enter(request)
+        if (renewal := self._renewal) is not None:
+            renewal.last_request = request
 
     def _drop(self) -> None:
         """Have the lease revoked in the background, unless it has ended.  Finalizers can call this."""

@@ -1,21 +1,24 @@
 # Generated from actcd/client/aio/taking.py by `make generate`; do not edit.
-"""The block of ``queue.take()``: it holds one value, and deletes it or gives it back at its end."""
+"""The block of ``queue.take()``: it holds one job, and deletes it, gives it back or records its failure."""
 
-# ruff: noqa: SLF001 - these parts of queues and leases are not for programs
+# ruff: noqa: SLF001 - these parts of jobs and leases are not for programs
 
 from __future__ import annotations
 
 from contextlib import suppress
 from functools import partial
 from os import getpid
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
+from actcd.client.blocking.lease import grant
+from actcd.client.blocking.queue_search import take_first
 from actcd.client.blocking.retries import Retries
-from actcd.client.drivers.blocking import now
+from actcd.client.blocking.tenure import process_name
 from actcd.client.drivers.blocks import entering, watched_exit
-from actcd.client.errors import EtcdError, LeaseLost, LeaseNotFound, OutcomeUnknown, RequestTooLarge
-from actcd.client.items import name_of
-from actcd.client.jobs import Job, Taken, marking, still_free, taken_by
+from actcd.client.errors import Closed, EtcdError, LeaseLost, LeaseNotFound, NoSpace, OutcomeUnknown
+from actcd.client.items import decode, item_of, name_of
+from actcd.client.queues.entries import Record, State, first_of, state_after, success_in
+from actcd.client.queues.jobs import Attempt, Job, Taken
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -23,35 +26,44 @@ if TYPE_CHECKING:
     from types import TracebackType
 
     from actcd.client.blocking.connections import Connections
-    from actcd.client.blocking.queue import Queue
+    from actcd.client.blocking.queue_search import Stop
     from actcd.client.durations import Duration
-    from actcd.proto.kv_pb2 import KeyValue
+    from actcd.client.queues.entries import Entry
+    from actcd.client.queues.layout import Layout
 
 FINISH_S_MAX: Final = 30.0
 """Longest time for removing a value, and for putting it back.  The end of the program may have to wait for both."""
-PROMPT_ATTEMPTS: Final = 3
-"""Attempts that follow each other without a pause.  After a later failure, the value is held until the lease expires,
-so that it blocks no other value, and a short outage does not use up its attempts."""
+_WAY_OUT: Final = (
+    "take() needs room for a claim: compact the history, delete keys or raise the quota, and then disarm the alarm "
+    "(docs/troubleshooting.md#a-full-quota).  The queue's status(), discard() and get() work meanwhile"
+)
+
+
+class Terms(NamedTuple):
+    """The arguments of take()."""
+
+    timeout: Duration | None
+    stop: Stop | None
+    failures_max: int | None
+    ttl: Duration
+    on_lost: Callable[[], object] | None
 
 
 class Taking[J: Job | None]:
     """One ``with`` block of take().
 
-    It has a lease to itself, which the next block reuses only if no marker can be attached to it.  In every other case
-    the lease ends, which gives the value back, and stops a delayed request from taking one.
+    It has a lease to itself, which the next block reuses only if no claim can be attached to it.  In every other case
+    the lease is revoked, which frees the job, and stops a delayed request from taking one.  The lease's last request
+    says what becomes of the attempt then, so that close() and an interrupted block need no rules of their own.
     """
 
-    def __init__(
-        self, queue: Queue, timeout: Duration | None, ttl: Duration, on_lost: Callable[[], object] | None
-    ) -> None:
-        self._queue = queue
-        self._connections = queue._connections
-        self._timeout = timeout
-        self._ttl = ttl
-        self._on_lost = on_lost
-        self._lease = self._connections.lease(ttl)
-        self._may_reuse_lease = True
-        self._taken: Taken | None = None
+    def __init__(self, connections: Connections, layout: Layout, terms: Terms) -> None:
+        self._connections = connections
+        self._layout = layout
+        self._terms = terms
+        self._lease = connections.lease(terms.ttl)
+        self._has_lost_answer = False
+        self._job: Job | None = None
         self._process_id = 0
 
     def __enter__(self) -> J:
@@ -59,69 +71,84 @@ class Taking[J: Job | None]:
             raise RuntimeError("the result of take() is for one block: call take() again")
         self._process_id = getpid()
         entering(self).if_skipped(lambda: self._lease._drop())  # noqa: PLW0108 - each attempt has another lease
-        connections = self._connections.within(self._timeout)
+        connections, terms = self._connections, self._terms
         try:
             with connections.while_open():
-                taken = self._queue._first(connections, partial(self._take, connections))
-                job = None if taken is None else Job(taken, self._lease)
+                self._send_overdue()
+                job = take_first(connections, self._layout, self._take, terms.timeout, terms.stop)
                 if job is not None:
                     job.check()
-        except BaseException:
+        except BaseException as error:
             self._revoke()
+            if isinstance(error, NoSpace):
+                error.args = (f"{error}; {_WAY_OUT}",)
             raise
-        self._taken = taken
+        self._job = job
         return cast("J", job)
 
     @watched_exit
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        if self._taken is not None and self._process_id == getpid():
-            end = partial(self._end, self._taken, kind)
+        if self._job is not None and self._process_id == getpid():
+            end = partial(self._end, self._job, kind)
             self._connections.calls.shield.start(end, must_finish=True).result()
 
-    def _take(self, connections: Connections, candidates: Sequence[KeyValue]) -> Taken | None:
+    def _send_overdue(self) -> None:
+        """Delete the jobs that were finished in an outage, before this client could take them again."""
+        overdue = self._connections.overdue_jobs.get(self._layout, set())
+        for entry in overdue.copy():
+            self._connections.txn(entry.removal(), repeatable=True)
+            overdue.discard(entry)
+
+    def _take(self, candidates: Sequence[Entry]) -> Job | None:
         """Take the first of *candidates* that no other consumer has taken meanwhile."""
-        reads = [rpc.RequestOp(request_range=rpc.RangeRequest(key=kv.key)) for kv in candidates]
-        kvs = still_free(candidates, connections.txn(rpc.TxnRequest(success=reads), repeatable=True))
-        if not kvs:
-            return None
-        while True:
-            self._revoke()  # that of an attempt which the server has refused
-            lease = self._lease = connections.lease(self._ttl, self._on_lost)
-            lease._end_when_dropped()
-            lease._borrow()
-            with suppress(LeaseNotFound):  # it was revoked while it was spare, or a restore has ended it
-                taken = taken_by(self._mark(connections, kvs), kvs, lease.id)
-                if taken is None:
-                    lease._give_back()
-                return taken
-
-    def _mark(self, connections: Connections, kvs: Sequence[KeyValue]) -> rpc.TxnResponse:
+        entries = []
+        for entry in candidates:
+            state, pause_s = entry.due_state(self._terms.failures_max)
+            if state is State.WAITING:
+                entries.append(entry)
+            elif not entries:
+                with suppress(OutcomeUnknown, LeaseNotFound):  # the next search shows the result
+                    _record(self._connections, entry, entry.record.ended(), state, pause_s)
+                return None
         try:
-            return self._send(connections, marking(kvs, self._lease.id))
-        except RequestTooLarge:
-            if len(kvs) > 1:
-                raise
-            # The value has nearly the largest size, and must not block the queue.
-            return self._send(connections, marking(kvs, self._lease.id, copies=False))
-
-    def _send(self, connections: Connections, request: rpc.TxnRequest) -> rpc.TxnResponse:
-        try:
-            return connections.txn(request, repeatable=False)
+            return self._claim(entries)
+        except LeaseNotFound:  # it was revoked while it was spare, or a restore has ended it
+            pass
         except OutcomeUnknown:
-            self._may_reuse_lease = False  # if that request arrives after the block, it takes the next value
-            return connections.txn(request, repeatable=True)
+            if self._has_lost_answer:
+                raise
+            self._has_lost_answer = True
+        self._revoke()
+        return None
 
-    def _end(self, taken: Taken, error_kind: type[BaseException] | None) -> None:
+    def _claim(self, entries: Sequence[Entry]) -> Job | None:
+        self._revoke()  # that of a request which the server has refused
+        attempt, on_lost, holder = Attempt(), self._terms.on_lost, decode(process_name())
+        lease = self._lease = self._connections.lease(self._terms.ttl, on_lost and partial(_tell, attempt, on_lost))
+        lease._end_when_dropped()
+        lease._borrow()
+        lease._set_last_request(first_of([entry.giving_back(lease.id) for entry in entries]))
+        request = first_of([entry.taking(holder, lease.id) for entry in entries])
+        answer = self._connections.txn(request, repeatable=False)
+        if (success := success_in(answer)) is None:
+            lease._give_back()
+            return None
+        entry, item = entries[success[0]], item_of(success[1].responses[-1].response_range.kvs[0])
+        return Job(Taken(entry.taken(holder, answer.header.revision), item, attempt), lease)
+
+    def _end(self, job: Job, error_kind: type[BaseException] | None) -> None:
         try:
-            if error_kind is None:
-                Job(taken, self._lease).check()  # a holder that has seen the loss may have skipped its work
-                self._acknowledge(taken)
-                if self._may_reuse_lease:
-                    self._lease._give_back()
-            elif issubclass(error_kind, Exception) and taken.kv.version >= PROMPT_ATTEMPTS:
-                self._lease.abandon()
+            if job._attempt.is_acknowledged:
+                self._lease._give_back()
+            elif error_kind is None and not job._attempt.has_seen_loss:
+                self._acknowledge(job._entry)
+            elif error_kind is None:
+                self._fail(job._entry, LeaseLost)
+                raise _loss_of(job._entry)
+            elif issubclass(error_kind, Exception):
+                self._fail(job._entry, error_kind)
         finally:
             self._revoke()
 
@@ -129,31 +156,59 @@ class Taking[J: Job | None]:
         with suppress(EtcdError):  # then it expires.  The error must not replace that of the block
             self._lease.close()
 
-    def _acknowledge(self, taken: Taken) -> None:
-        """Delete the value.  The request is repeated in an outage, for as long as the lease lasts."""
-        lease, name = self._lease, name_of(taken.kv.key)
-        connections = self._connections.within(FINISH_S_MAX)
+    def _fail(self, entry: Entry, error_kind: type[BaseException]) -> None:
+        """Record a failure.  If that is impossible, the next consumer takes it for a death, which counts, too."""
+        if self._connections.is_closing:  # the likely cause of the error.  close() gives the job back
+            return
+        self._lease._set_last_request(None)
+        record = Record(entry.record.attempts, error=error_kind.__name__)
+        state, pause_s = state_after(record.attempts, self._terms.failures_max)
+        with suppress(EtcdError):
+            if _record(self._connections.within(FINISH_S_MAX), entry, record, state, pause_s):
+                self._lease._give_back()
+
+    def _acknowledge(self, entry: Entry) -> None:
+        """Delete the job.  In an outage the request is repeated, and then left to the next take()."""
+        connections, request = self._connections.within(FINISH_S_MAX), entry.removal()
+        if connections.is_closing:
+            raise _loss_of(entry)
+        self._lease._set_last_request(request)
+        request.failure.add(request_range=rpc.RangeRequest(key=entry.keys.value, keys_only=True))
         unknown: list[OutcomeUnknown] = []
 
         def send() -> rpc.TxnResponse:
             try:
-                within_lease = connections.within(min(lease.remaining, connections.left_s))
-                return within_lease.txn(taken.acknowledgement(), repeatable=False)
+                return connections.txn(request, repeatable=False)
             except OutcomeUnknown as error:
                 unknown.append(error)
                 raise
 
         try:
-            answer = Retries(connections.calls, f"the deletion of {name}").persist(
-                send, lambda: min(connections.deadline_s, now() + lease.remaining)
-            )
-        except EtcdError:
+            retries = Retries(connections.calls, f"the deletion of {name_of(entry.keys.value)}")
+            answer = retries.persist(send, lambda: connections.deadline_s)
+        except EtcdError as error:
+            connections.overdue_jobs.setdefault(self._layout, set()).add(entry)
             if unknown:
                 raise unknown[0] from None
+            if isinstance(error, Closed):
+                raise _loss_of(entry) from error
             raise
         if answer.succeeded:
-            return
-        if not unknown or taken.is_left(answer):
-            raise LeaseLost(f"{name} was no longer held at the end of its block, so another consumer may get it")
-        if lease.lost:  # then another block may have deleted the value, and not the unanswered request
-            raise unknown[0]
+            self._lease._give_back()
+        elif answer.responses[0].response_range.kvs or not (unknown or connections.is_closing):
+            raise _loss_of(entry)
+
+
+def _record(connections: Connections, entry: Entry, record: Record, state: State, pause_s: int) -> bool:
+    """End a failed attempt; return False if another consumer has taken the job."""
+    lease_id = (grant(connections, pause_s, None)).ID if pause_s else 0
+    return (connections.txn(entry.change(record, state, lease_id), repeatable=False)).succeeded
+
+
+def _tell(attempt: Attempt, on_lost: Callable[[], object]) -> object:
+    attempt.has_seen_loss = True
+    return on_lost()
+
+
+def _loss_of(entry: Entry) -> LeaseLost:
+    return LeaseLost(f"{name_of(entry.keys.value)} was no longer held at the end of its block, so it may be done again")

@@ -6,15 +6,17 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.arguments import id_of
+from actcd.client.blocking.commit import commit_with, note_executed
 from actcd.client.blocking.conflicts import Attempts
 from actcd.client.drivers.blocking import Lock
 from actcd.client.errors import Compacted, Conflict
 from actcd.client.items import Item, decode, encode, item_of
 from actcd.client.methods import RANGE
+from actcd.client.queues.jobs import Acknowledgement, Addition
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
     from typing import SupportsIndex
 
     from actcd.client.blocking.connections import Connections
@@ -34,6 +36,7 @@ class Transaction:
         """Concurrent reads wait for the first one, which determines the revision."""
         self._read: dict[bytes, Item | None] = {}
         self._written: dict[bytes, rpc.PutRequest | None] = {}
+        self._included: list[Addition | Acknowledgement] = []
 
     def get(self, key: Text) -> Item | None:
         """Read *key* within this transaction."""
@@ -63,10 +66,22 @@ class Transaction:
         """Delete *key*, once the function has returned."""
         self._written[encode(key)] = None
 
-    def request(self) -> rpc.TxnRequest | None:
-        """Return the transaction that commits the writes if the reads are current; None without writes."""
-        if not self._written:
-            return None
+    def include(self, operation: Addition | Acknowledgement) -> None:
+        """Run ``queue.addition()`` or ``job.acknowledgement()``, once the function has returned."""
+        if not isinstance(operation, Addition | Acknowledgement):
+            raise TypeError(f"include() takes queue.addition() or job.acknowledgement(), not {operation!r}")
+        self._included.append(operation)
+
+    def _commit(self) -> bool:
+        """Return False after a conflict."""
+        if not (self._written or self._included):
+            return True
+        answer = commit_with(self._connections, self._included, self.request)
+        note_executed(self._included if answer.succeeded else ())
+        return answer.succeeded
+
+    def request(self, others: Iterable[rpc.RequestOp] = ()) -> rpc.TxnRequest:
+        """Return the transaction that commits the writes and *others* if the reads are current."""
         request = rpc.TxnRequest()
         for name, item in self._read.items():
             compare = request.compare.add(key=name, target=rpc.Compare.MOD, result=rpc.Compare.EQUAL)
@@ -76,6 +91,7 @@ class Transaction:
                 request.success.add(request_delete_range=rpc.DeleteRangeRequest(key=name))
             else:
                 request.success.add(request_put=put)
+        request.success.extend(others)
         return request
 
 
@@ -92,8 +108,7 @@ def run[T](connections: Connections, function: Callable[[Transaction], T]) -> T:
             if group.split(Compacted)[1] is not None:
                 raise
             continue
-        request = attempt.request()
-        if request is None or (connections.txn(request, repeatable=False)).succeeded:
+        if attempt._commit():  # noqa: SLF001 - not for programs
             return result
         attempts.after_conflict()
     raise Conflict(f"others have changed what the transaction has read, {ATTEMPTS_MAX} times")

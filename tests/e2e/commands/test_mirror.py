@@ -165,3 +165,18 @@ def test_an_idle_mirror_ends_after_a_restore_that_keeps_the_id_of_its_destinatio
         subprocess.run([*ACTCD, "snapshot", "restore", backup, *flags], check=True, capture_output=True)
         member.start()
         assert (command.exit_code(), "restored or replaced" in command.errors) == (1, True)
+
+
+def test_no_lock_or_job_stays_held_in_the_copy(mirror, source, copy):
+    """Other keys with a lease are copied, even with the lease's id in their names."""
+    source.queue("queue").put("job")
+    with source.lock("locks/before"), source.lease(60) as lease, source.queue("queue").take(ttl=60):
+        command = mirror()
+        command.wait_for(lambda: copy.count(prefix="queue/") == source.count(prefix="queue/"), "the first copy")
+        with source.read_lock("locks/later"):
+            source.put(f"services/a{lease.id:x}", "", lease=lease)
+            source.put("services/0", "")
+            command.wait_for(lambda: copy.count(prefix="services/") == 2, "the changes")
+            assert copy.count(prefix="locks/") == 0
+            with copy.queue("queue").take(timeout=0) as job:
+                assert job.text == "job"

@@ -7,10 +7,12 @@ from typing import Any
 
 import pytest
 
+from actcd import Client
 from tests.e2e import releases
 from tests.e2e.harness import Server, actcd, real_etcd, running
 from tests.e2e.python_client.forms import Forms
 from tests.e2e.python_client.secured_member import secure_options, secured  # noqa: F401 - fixtures
+from tests.e2e.python_client.waiting import WAIT_S
 
 PROGRAMS = {"actcd": actcd, "etcd": real_etcd, "newest-etcd": releases.etcd}
 
@@ -52,6 +54,24 @@ def client(make_client: Callable[..., Any], member: Server) -> Any:
     made = make_client(member.endpoint)
     made.delete("\0", end="\0")
     return made
+
+
+@pytest.fixture
+def other(member):
+    """A blocking client of an empty store."""
+    with Client(member.endpoint, timeout=WAIT_S) as made:
+        made.delete("\0", end="\0")
+        yield made
+
+
+@pytest.fixture(params=["queue", "priority_queue"])
+def make_queue(request):
+    return lambda client: getattr(client, request.param)("q")
+
+
+@pytest.fixture
+def queue(client, make_queue):
+    return make_queue(client)
 
 
 @pytest.fixture

@@ -200,9 +200,12 @@ async def jobs(client, run):
     await queue.put("a")
     async with AsyncClient(client.endpoints, namespace=client._connections.namespace.prefix) as consumer:
         await run(work())
-        while await client.count(prefix="jobs/"):
+        while any(status := await queue.status()):
+            assert [job for job in status.waiting if job.attempts] == []
             done.append(await queue.get(timeout=0))
     assert b"a" in done
+    for call in (queue.status(), queue.retry(f"jobs/{1:019}"), queue.discard(f"jobs/{1:019}")):
+        await run(call)
 
 
 async def snapshots(client, run):

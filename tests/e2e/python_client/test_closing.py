@@ -23,13 +23,6 @@ def patient_close(monkeypatch):
             monkeypatch.setattr(f"actcd.client.{form}.{name}", TTL_S)
 
 
-@pytest.fixture
-def other(member):
-    with Client(member.endpoint, timeout=WAIT_S) as made:
-        made.delete("\0", end="\0")
-        yield made
-
-
 def on_another_thread(function):
     with ThreadPoolExecutor() as pool:
         return pool.submit(function).result()
@@ -118,12 +111,13 @@ def test_a_close_that_interrupts_a_revocation_leaves_no_key(first, other):
 def test_a_get_that_is_removing_a_value_returns_it(other):
     @contextmanager
     def trace(call):
-        if call.method.endswith("Txn"):
+        calls.append(call.method)
+        if len(calls) == 2:  # the first one reads the keys
             closing.start()
             closing.join(0.2)  # it would have ended the connection by then
         yield
 
-    client = Client(other.endpoints, timeout=WAIT_S, trace=trace)
+    client, calls = Client(other.endpoints, timeout=WAIT_S, trace=trace), []
     closing = threading.Thread(target=client.close)
     other.queue("queue").put("value")
     assert client.queue("queue").get() == b"value"

@@ -71,6 +71,23 @@ def test_workers_continue_while_members_are_killed(tmp_path):
     assert len(numbers) == len(set(numbers))
 
 
+def test_the_queue_worker_outlasts_a_bad_job_and_loses_none_at_its_shutdown(member, other):
+    naps, variables = other.queue("/naps"), {**os.environ, "ETCD_ENDPOINTS": member.endpoint}
+    command = [sys.executable, "-W", "error", ROOT / "examples" / "queue_worker.py"]
+    for nap, is_cut_short in (("0.5", False), ("600", True)):
+        naps.put("no number"), naps.put(nap)
+        with subprocess.Popen(command, env=variables, stderr=subprocess.PIPE, text=True) as worker:
+            assert f"beginning {nap}, attempt 1\n" in worker.stderr
+            worker.terminate()
+            assert "stopping\n" in worker.stderr
+            if is_cut_short:
+                worker.terminate()
+            worker.stderr.read()
+        left = {other.get(job.key).text: job.error for jobs in naps.status() for job in jobs}
+        assert (worker.returncode, left) == (0, {"no number": "ValueError"} | ({nap: ""} if is_cut_short else {}))
+        other.delete(prefix="/naps/")
+
+
 class Instance:
     """examples/web_service.py under gunicorn, with two workers."""
 

@@ -326,7 +326,7 @@ def test_the_timeout_of_a_recipe_holds_in_an_outage(make_client, monkeypatch):
     for form in ("aio", "blocking"):
         monkeypatch.setattr(f"actcd.client.{form}.connections.CALL_S_MIN", 0.01)
     client = make_client("unix:///absent", timeout=None)
-    for wait in (client.lock("a").acquire, client.barrier("a").wait, client.queue("a").get):
+    for wait in (client.lock("a").acquire, client.barrier("a").wait):
         with pytest.raises(Unavailable):
             wait(timeout=0)
 

@@ -1,5 +1,6 @@
 """queue.take() deletes a value only after its block has ended normally, and gives it to one holder at a time."""
 
+import math
 import os
 import signal
 import subprocess
@@ -13,56 +14,14 @@ import pytest
 from actcd import Client
 from actcd.client import Closed, LeaseLost, OutcomeUnknown, Put, RequestTooLarge, Unavailable
 from actcd.client.blocking.connections import Connections
-from actcd.client.blocking.taking import PROMPT_ATTEMPTS
-from actcd.client.jobs import COPIES_BYTES_MAX, marker_of
+from actcd.client.blocking.queue_search import _Search
+from actcd.client.drivers.blocking import now
 from tests.e2e.harness import wait_for
 from tests.e2e.python_client.balancers import Relay
+from tests.e2e.python_client.queues import claim, fail, finish, is_read, lease_of
 from tests.e2e.python_client.waiting import TTL_S, WAIT_S, watcher_count
 
 pytestmark = pytest.mark.e2e
-
-KINDS = ("queue", "priority_queue")
-
-
-@pytest.fixture(params=KINDS)
-def make_queue(request):
-    return lambda client: getattr(client, request.param)("q")
-
-
-@pytest.fixture
-def queue(client, make_queue):
-    return make_queue(client)
-
-
-@pytest.fixture
-def other(member):
-    """A blocking client of an empty store."""
-    with Client(member.endpoint, timeout=WAIT_S) as made:
-        made.delete("\0", end="\0")
-        yield made
-
-
-def fail(queue):
-    with suppress(ZeroDivisionError), queue.take(timeout=0, ttl=TTL_S) as job:
-        raise ZeroDivisionError
-    return job.text, job.attempt
-
-
-def finish(queue, timeout=0):
-    with queue.take(timeout=timeout, ttl=TTL_S) as job:
-        return job and (job.text, job.attempt)
-
-
-def is_read(request):
-    return all(each.HasField("request_range") for each in request.success)
-
-
-def marker(job):
-    return marker_of(job.key.encode())
-
-
-def lease_of(client, job):
-    return client.get(marker(job)).lease
 
 
 def test_a_value_is_deleted_at_the_end_of_its_block(client, queue):
@@ -71,7 +30,6 @@ def test_a_value_is_deleted_at_the_end_of_its_block(client, queue):
     with queue.take(ttl=TTL_S) as job:
         assert (job.value, job.json(), job.attempt, job.lost) == (b'{"to": "ann"}', {"to": "ann"}, 1, False)
         assert client.txn(when=[job.held])
-        assert [item.value for item in client.range(prefix="q")] == [job.value] * 2, "Go's consumers take any key"
     assert job.lost
     assert not client.txn(when=[job.held])
     assert client.count(prefix="q") == 0
@@ -83,7 +41,7 @@ def test_after_an_exception_the_value_is_taken_again(client, queue):
     first = fail(queue)
     assert {first, finish(queue), finish(queue)} == {("a", 1), ("a", 2), ("b", 1)}
     queue.put("c")
-    assert [fail(queue) for _ in range(2)] == [("c", 1), ("c", 2)]
+    assert fail(queue) == ("c", 1)
     assert queue.get(timeout=0) == b"c"
     assert client.count(prefix="q") == 0
 
@@ -97,24 +55,11 @@ def test_a_failed_value_comes_after_those_that_were_waiting(other):
     assert [finish(queue) for _ in range(3)] == [("b", 1), ("a", 2), ("c", 1)]
 
 
-def test_a_value_that_keeps_failing_is_held_until_its_lease_ends(client, queue):
-    queue.put("a")
-    assert [fail(queue) for _ in range(PROMPT_ATTEMPTS)] == [("a", 1), ("a", 2), ("a", 3)]
-    queue.put("b")
-    assert [finish(queue) for _ in range(2)] == [("b", 1), None]
-    (lease,) = {item.lease for item in client.range(prefix="q/")} - {0}
-    assert lease not in {each.id for each in client._connections.renewer._leases.all}
-    client.revoke_lease(lease)
-    with suppress(SystemExit), queue.take(timeout=0, ttl=TTL_S):
-        raise SystemExit  # the work has not failed
-    assert finish(queue) == ("a", 5)
-
-
 @pytest.fixture
 def overtake(other, make_queue, monkeypatch):
     """Return a function that lets a rival hold the first values between the next read of a queue and its write."""
 
-    def arrange(count, value_bytes=1):
+    def arrange(count):
         def overtaken(connections, request, **options):
             if not is_read(request):
                 monkeypatch.undo()
@@ -128,8 +73,8 @@ def overtake(other, make_queue, monkeypatch):
                 writes.append(request)
             return txn(connections, request, **options)
 
-        for value in b"abcde":
-            make_queue(other).put(bytes([value]) * value_bytes)
+        for value in "abcde":
+            make_queue(other).put(value)
         monkeypatch.setattr(Connections, "txn", overtaken)
         return writes
 
@@ -144,23 +89,20 @@ def test_an_overtaken_get_removes_the_first_free_value_with_one_more_write(other
     assert make_queue(other).get(timeout=0) == b"e"
 
 
-@pytest.mark.parametrize(("excess_bytes", "tried_count"), [(0, 2), (1, 1)])
-def test_an_overtaken_take_tries_several_values_unless_they_are_large(
-    other, make_queue, overtake, excess_bytes, tried_count
-):
-    writes = overtake(2, COPIES_BYTES_MAX // 2 + excess_bytes)
+def test_an_overtaken_take_gets_the_first_free_value_with_one_more_write(other, make_queue, overtake):
+    writes = overtake(3)
     with make_queue(other).take(ttl=TTL_S) as job:
-        assert (job.value[:1], job.attempt, [len(each.compare) for each in writes]) == (b"c", 1, [tried_count])
+        assert (job.text, job.attempt, len(writes)) == ("d", 1, 1)
 
 
 def test_consumers_compete_at_a_server_that_allows_only_small_transactions(make_server):
-    with Client(make_server(settings={"max-txn-ops": 3, "unsafe-no-fsync": True}).endpoint, timeout=WAIT_S) as client:
+    with Client(make_server(settings={"max-txn-ops": 8, "unsafe-no-fsync": True}).endpoint, timeout=WAIT_S) as client:
         test_competing_consumers_get_each_value_once(client, client.queue("q"))
 
 
-@pytest.mark.parametrize("head_keys", [3, 4])
-def test_more_held_values_than_one_read_has_are_skipped(other, make_queue, monkeypatch, head_keys):
-    monkeypatch.setattr("actcd.client.blocking.queue.HEAD_KEYS", head_keys)
+@pytest.mark.parametrize("section_keys", [2, 3])
+def test_more_held_values_than_one_read_has_are_skipped(other, make_queue, monkeypatch, section_keys):
+    monkeypatch.setattr("actcd.client.queues.sections.SECTION_KEYS", section_keys)
     queue = make_queue(other)
     for value in range(8):
         queue.put(value)
@@ -200,37 +142,48 @@ def test_a_former_holder_does_not_delete_the_value_of_the_next_one(other, make_q
     queue.put("a")
     with ExitStack() as later:
         with pytest.raises(LeaseLost, match="no longer held"), queue.take(ttl=TTL_S) as first:  # noqa: PT012
-            other.delete(marker(first))
+            other.delete(claim(first))
             second = later.enter_context(queue.take(ttl=TTL_S))
         assert (second.attempt, second.revision > first.revision) == (2, True)
         assert other.txn(when=[second.held])
 
 
-@pytest.mark.parametrize(("key_of", "left"), [(lambda job: job.key, None), (marker, ("a", 2))])
-def test_the_holder_gets_an_error_if_a_consumer_in_go_takes_one_of_its_keys(other, make_queue, key_of, left):
+def test_the_holder_gets_an_error_if_another_program_deletes_its_value(other, make_queue):
     queue = make_queue(other)
     queue.put("a")
     with pytest.raises(LeaseLost), queue.take(ttl=TTL_S) as job:
-        other.delete(key_of(job))
-    assert finish(queue) == left
+        other.delete(job.key)
+    assert finish(queue) is None
     assert other.count(prefix="q") == 0
 
 
+@pytest.mark.parametrize("has_expired", [False, True])
+def test_a_finished_job_is_deleted_after_a_loss_if_nobody_has_taken_it(client, queue, has_expired):
+    queue.put("a")
+    with queue.take(ttl=TTL_S) as job:
+        if has_expired:
+            client.revoke_lease(lease_of(client, job))
+        job._lease.clock.ends_s = 0
+        assert client.txn(when=[job.held])
+    assert client.count(prefix="q") == 0
+
+
 def test_producers_that_count_on_from_the_last_key_find_the_number_of_a_held_value(other):
-    """Those of Go and of actcd 0.9 do."""
+    """Those of Go do."""
     other.put(f"q/00000/{7:016}", "a")
     with other.priority_queue("q").take(ttl=TTL_S):
-        assert [int(item.key.rpartition("/")[2]) for item in other.range(prefix="q/")] == [7, 7]
+        assert [int(item.key.rpartition("/")[2]) for item in other.range(prefix="q/00000")] == [7, 7]
 
 
-def test_a_holder_that_has_seen_its_loss_deletes_nothing(other):
+@pytest.mark.parametrize("look", [lambda job: job.lost, lambda job: job.check()])
+def test_a_holder_that_has_seen_its_loss_deletes_nothing(other, look):
     """The store has not noticed the loss yet.  The holder may have skipped its work."""
     queue = other.queue("q")
     queue.put("a")
     with pytest.raises(LeaseLost), queue.take(ttl=TTL_S) as job:  # noqa: PT012
         job._lease.clock.ends_s = 0
-        with pytest.raises(LeaseLost):
-            job.check()
+        with suppress(LeaseLost):
+            assert look(job)
     assert finish(queue) == ("a", 2)
 
 
@@ -246,8 +199,7 @@ def test_on_lost_is_called_for_the_present_block_only(client):
     with pytest.raises(LeaseLost), queue.take(ttl=60, on_lost=is_lost.set) as job:  # noqa: PT012
         client.revoke_lease(lease_of(client, job))
         assert is_lost.wait(WAIT_S)
-        assert job.lost
-    assert calls == []
+    assert (calls, finish(queue)) == ([], ("b", 2))
 
 
 def test_close_gives_values_back_and_ends_waits(client, other):
@@ -257,7 +209,19 @@ def test_close_gives_values_back_and_ends_waits(client, other):
         wait_for(lambda: watcher_count(getattr(client, "_wrapped", client)), WAIT_S, "the consumer waits")
         client.close()
     assert isinstance(waiting.exception(), Closed)
-    assert finish(other.queue("q")) == ("a", 2)
+    assert finish(other.queue("q")) == ("a", 1)
+
+
+def test_close_counts_no_attempt_of_many_jobs_in_a_namespace(make_client, member, other):
+    """Their blocks notice the end by errors of their own."""
+    client = make_client(member.endpoint, namespace="app/")
+    with suppress(ZeroDivisionError), ExitStack() as blocks:
+        for value in range(5):
+            client.queue("q").put(value)
+            blocks.enter_context(client.queue("q").take(ttl=TTL_S))
+        client.close()
+        raise ZeroDivisionError
+    assert [job[1:] for job in other.queue("app/q").status().waiting] == [(0, "", "")] * 5
 
 
 def test_the_value_of_a_killed_consumer_is_taken_again(member, other):
@@ -303,7 +267,7 @@ def test_a_block_whose_end_is_interrupted_gives_its_value_back(other):
     with pytest.raises(KeyboardInterrupt) as kept, other.queue("q").take(ttl=TTL_S):
         sys.setprofile(interrupt)
     assert kept.tb  # it refers to the block
-    assert finish(other.queue("q"), WAIT_S) == ("a", 2)
+    assert finish(other.queue("q"), WAIT_S) == ("a", 1)
 
 
 def test_jobs_share_a_lease_that_ends_when_it_is_unused(other, monkeypatch):
@@ -326,15 +290,15 @@ def test_jobs_share_a_lease_that_ends_when_it_is_unused(other, monkeypatch):
 @pytest.mark.parametrize("is_at_end", [False, True])
 def test_a_lost_answer_neither_fails_nor_repeats_a_job(member, make_client, other, is_at_end):
     other.queue("q").put("the value")
+    earlier = set(other.leases())
     with closing(Relay(member)) as relay:
         client = make_client(relay.endpoint, timeout=WAIT_S)
         relay.cuts_answer_to = None if is_at_end else b".held"
         with client.queue("q").take(ttl=TTL_S) as job:
             assert (relay.cuts_answer_to, job.attempt) == (None, 1)
-            lease = lease_of(other, job)
+            assert set(other.leases()) - earlier == {lease_of(other, job)}, "a late take must not find its lease"
             relay.cuts_answer_to = b".held" if is_at_end else None
         assert relay.cuts_answer_to is None
-        assert (lease in other.leases()) == is_at_end, "an unanswered take must not find its lease later"
         client.close()
     assert other.count(prefix="q") == 0
 
@@ -343,9 +307,9 @@ def test_a_lost_answer_neither_fails_nor_repeats_a_job(member, make_client, othe
     ("meanwhile", "error"),
     [
         (lambda _, __: None, None),
-        (lambda other, job: other.delete(job.key), LeaseLost),
-        (lambda other, job: other.delete(marker(job)), LeaseLost),
-        (lambda _, job: job._lease.clock.end(0), OutcomeUnknown),
+        (lambda other, job: other.delete(claim(job)), None),
+        (lambda _, job: job._lease.clock.end(0), None),
+        (lambda other, job: (other.delete(claim(job)), fail(other.queue("q"))), LeaseLost),
     ],
 )
 def test_an_acknowledgement_that_never_arrived_is_repeated(other, monkeypatch, meanwhile, error):
@@ -360,20 +324,20 @@ def test_an_acknowledgement_that_never_arrived_is_repeated(other, monkeypatch, m
     assert error or other.count(prefix="q") == 0
 
 
-def test_a_deletion_stays_unknown_if_another_holder_may_have_made_it(other, monkeypatch):
-    def unanswered(*_, **__):
-        monkeypatch.setattr(Connections, "txn", overtaken)
-        raise OutcomeUnknown
-
-    def overtaken(*arguments, **options):
-        monkeypatch.undo()
-        job._lease.clock.end(0)
-        other.delete(prefix="q/")
-        return Connections.txn(*arguments, **options)
+@pytest.mark.parametrize("error", [OutcomeUnknown, Unavailable])
+def test_a_job_that_was_finished_in_a_long_outage_is_deleted_by_the_next_take(other, monkeypatch, error):
+    def away(*_, **__):
+        raise error
 
     other.queue("q").put("a")
-    with pytest.raises(OutcomeUnknown), other.queue("q").take(ttl=TTL_S) as job:
-        monkeypatch.setattr(Connections, "txn", unanswered)
+    with pytest.raises(error), other.queue("q").take(ttl=TTL_S) as job:  # noqa: PT012
+        other.revoke_lease(lease_of(other, job))
+        monkeypatch.setattr("actcd.client.blocking.taking.FINISH_S_MAX", 0)
+        monkeypatch.setattr("actcd.client.blocking.renewer.Renewer._revoke", lambda *_: None)
+        monkeypatch.setattr(Connections, "txn", away)
+    monkeypatch.undo()
+    assert len(other.queue("q").status().waiting) == 1
+    assert (finish(other.queue("q")), other.count(prefix="q")) == (None, 0)
 
 
 def test_a_take_that_fails_after_its_effect_gives_the_value_back(other, monkeypatch):
@@ -390,7 +354,7 @@ def test_a_take_that_fails_after_its_effect_gives_the_value_back(other, monkeypa
     with pytest.raises(Unavailable) as kept:
         finish(other.queue("q"))
     assert kept.tb  # it refers to the block
-    assert finish(other.queue("q")) == ("a", 2)
+    assert finish(other.queue("q")) == ("a", 1)
 
 
 def test_the_largest_value_can_be_taken(other):
@@ -406,10 +370,43 @@ def test_the_largest_value_can_be_taken(other):
 def test_the_work_of_other_consumers_does_not_wake_a_waiting_one(other):
     queue = other.queue("q")
     queue.put("a")
-    revision = other.revision()
-    finish(queue)
+    with queue.take(ttl=TTL_S):
+        search = _Search(other._connections, queue._layout, math.inf, None)
+        assert search.run() == []
     other.txn(then=[Put("q/1x", "not a value")])
-    assert not queue._wait(other._connections.within(0.3), revision)
+    assert not search._watch(now() + 0.3)
+
+
+def test_a_stop_ends_the_wait_but_not_the_held_job(client, other):
+    queue, stop = client.queue("q"), threading.Event()
+
+    def wait():
+        with queue.take(stop=stop) as job:
+            return job
+
+    queue.put("a")
+    with ThreadPoolExecutor(1) as pool, queue.take(stop=stop, ttl=TTL_S):
+        waiting = pool.submit(wait)
+        wait_for(lambda: watcher_count(getattr(client, "_wrapped", client)), WAIT_S, "the consumer waits")
+        stop.set()
+        assert waiting.result(WAIT_S) is None
+    queue.put("b")
+    assert (wait(), other.queue("q").get(timeout=0)) == (None, b"b")
+
+
+def test_the_timeout_of_the_wait_is_not_that_of_the_requests(member, make_client, other, monkeypatch):
+    for form in ("aio", "blocking"):
+        monkeypatch.setattr(f"actcd.client.{form}.connections.CALL_S_MIN", 0.01)
+    with closing(Relay(member)) as relay:
+        client = make_client(relay.endpoint, timeout=WAIT_S)
+        queue = client.queue("q")
+        for value in "ab":
+            queue.put(value)
+        relay.delay_s = 0.05
+        assert (finish(queue), queue.get(timeout=0)) == (("a", 1), b"b")
+        client.close()
+    with pytest.raises(Unavailable):
+        finish(make_client("unix:///absent", timeout=0.1).queue("q"), WAIT_S)
 
 
 def test_the_result_of_take_is_for_one_block(other):

@@ -200,7 +200,9 @@ def test_closes_at_random_moments_keep_one_holder_and_each_event_and_leave_no_ke
     together([*[read] * THREADS, *service.works(), end])
     left = list(other.range(prefix=""))
     assert [item.key for item in left if item.lease] == []
-    queued = [int(item.value) for item in left if item.key.startswith(("queue/", "priorities/"))]
+    waiting = [*other.queue("queue").status().waiting, *other.priority_queue("priorities").status().waiting]
+    assert [job for job in waiting if job.attempts] == []
+    queued = [int(other.get(job.key).value) for job in waiting]
     assert sorted([*service.taken, *queued, *set(service.worked).difference(service.taken, queued)]) == list(range(60))
     assert sorted(seen) == groups[: watch.revision + 1 - start_revision]
 
