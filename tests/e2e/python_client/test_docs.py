@@ -1,4 +1,4 @@
-"""The examples of docs/client.md and docs/reference/client.md, run as they stand there."""
+"""The examples of docs/client.md, docs/queues.md and docs/reference/client.md, run as they stand there."""
 
 import shlex
 import subprocess
@@ -37,9 +37,12 @@ def test_the_code_of_the_guide_and_of_the_reference_runs(member: Server, tmp_pat
     printed = output_of(examples, tmp_path, member.endpoint)
     assert printed.startswith("blue\n/stock/tea 2\n")
     assert "/config/color blue\n" in printed
-    assert "\nall clean\nto ann 1\n" in printed
+    assert "\nall clean\n" in printed
     assert "\n/config/color red\n" in printed
     assert (tmp_path / "backup.db").exists()
+
+    printed = output_of(blocks("queues.md", "python"), tmp_path, member.endpoint)
+    assert printed == "to ann 1\nsent to bob\nthree 1 ValueError\n"
 
     printed = output_of(blocks("reference/client.md", "python"), tmp_path, member.endpoint)
     assert printed.startswith("/stock/offer of 2 at revision")
