@@ -1,7 +1,8 @@
 """The one cluster that a client or the gRPC proxy uses, and the decision whether a connection has reached it.  Pure.
 
-The first cluster id is kept.  An endpoint with another id is refused, unless its own id has changed since it was used:
-then it was restored in place, and its new id is kept.  Related ids, which a recovery gives, count as equal.
+The first cluster id is kept.  An endpoint with another id is refused, unless it was used before, and no other endpoint
+has the kept id any more.  Then the cluster was restored in place, and the new id is kept.  A member that has come back
+as a cluster of its own looks the same, except for the others.  Related ids, which a recovery gives, count as equal.
 """
 
 from __future__ import annotations
@@ -18,6 +19,10 @@ if TYPE_CHECKING:
 
 class OtherClusterError(MismatchError):
     """A connection has reached another cluster than the kept one."""
+
+
+class ChangedClusterError(OtherClusterError):
+    """An endpoint that was used before has another id than the kept one.  It may succeed the kept cluster."""
 
 
 class Place(NamedTuple):
@@ -45,14 +50,19 @@ class KeptCluster[C]:
         """Whether some cluster id at *place* would be refused."""
         return bool(self.id) and not are_related(self._former_id(place), self.id)
 
+    def has_changed(self, place: Place, cluster_id: int) -> bool:
+        """Whether *place* had another id than *cluster_id* when it was last used."""
+        return not are_related(self._former_id(place), cluster_id)
+
     def assume(self, connection: C) -> None:
         """Count an unchecked *connection* as one to the kept cluster, so that it ends with the others."""
         if self.id:
             self._connections[connection] = self.id
 
-    def admit(self, connection: C, cluster_id: int, place: Place) -> list[C]:
+    def admit(self, connection: C, cluster_id: int, place: Place, *, is_gone: bool) -> list[C]:
         """Record the *cluster_id* of *connection*; raises OtherClusterError.  0 is unknown, and always admitted.
 
+        *is_gone*: no other endpoint has the kept id.
         Return the connections that have to end, because a restored cluster has replaced theirs.
         """
         if not cluster_id:
@@ -61,12 +71,13 @@ class KeptCluster[C]:
         self.unidentified.pop(connection, None)
         self.id = self.id or cluster_id
         if not are_related(cluster_id, self.id):
-            former_id = self._former_id(place)
-            if not former_id or are_related(cluster_id, former_id):
+            text = f"it belongs to another cluster: its id is {cluster_id:x}, not {self.id:x}"
+            if not self._former_id(place):
                 raise OtherClusterError(
-                    f"it belongs to another cluster: its id is {cluster_id:x}, not {self.id:x}; "
-                    "remove this endpoint, or restart this program if that cluster is meant"
+                    f"{text}; remove this endpoint, or restart this program if that cluster is meant"
                 )
+            if not is_gone:
+                raise ChangedClusterError(f"{text}; it is used only if no other endpoint has the former id")
         self.id = self._connections[connection] = cluster_id
         self._ids[place.endpoint] = {**self._listed_ids(place), place.address: cluster_id, None: cluster_id}
         return self._take_replaced()

@@ -27,9 +27,9 @@ def cluster_id_at(line: Line, deadline_s: float) -> int:
     return _id_from_watch(line, deadline_s) or id_from_status(line, deadline_s)
 
 
-def admit(cluster: KeptCluster[Channel], channel: Channel, cluster_id: int, place: Place) -> None:
+def admit(cluster: KeptCluster[Channel], channel: Channel, cluster_id: int, place: Place, *, is_gone: bool) -> None:
     """Record the *cluster_id* of *channel*, and end connections to a replaced cluster; raises OtherClusterError."""
-    for replaced in cluster.admit(channel, cluster_id, place):
+    for replaced in cluster.admit(channel, cluster_id, place, is_gone=is_gone):
         replaced.close()
 
 

@@ -3,14 +3,15 @@
 
 from __future__ import annotations
 
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING
 from weakref import ref
 
 from actcd.client.blocking.caller import Caller
+from actcd.client.drivers.blocking import now
 from actcd.client.endpoints import Candidates
-from actcd.client.errors import Closed, EtcdError
+from actcd.client.errors import Closed, EtcdError, Unavailable
 from actcd.client.forks import note_fork
 from actcd.client.log import report
 from actcd.client.members import MemberStatus, status_of
@@ -91,6 +92,10 @@ def only_at(caller: Caller, endpoint: Endpoint, *, in_any_cluster: bool = False)
     if caller.closing.count:
         raise Closed("the client is closed")
     candidates = Candidates([endpoint], None if in_any_cluster else caller.candidates.cluster)
+    candidates.is_part = not in_any_cluster and len(caller.candidates.all) > 1
+    if candidates.is_part and candidates.cluster.id:
+        with suppress(Unavailable):  # only the client's own connection can follow a restore
+            caller.connect(now() + caller.settings.connect_timeout_s, "find the cluster")
     alone = Caller(caller.settings._replace(endpoints=[endpoint], srv_domain=""), caller.login, candidates)
     try:
         yield alone

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+from copy import copy
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.blocking.identity import admit, cluster_id_at
@@ -28,6 +29,10 @@ class Route:
     """One pass through the addresses of an endpoint, in the order of *candidates*."""
 
     def __init__(self, endpoint: Endpoint, candidates: Candidates, settings: Settings) -> None:
+        self.follows = False
+        """Whether a new cluster id may replace the kept one, because no other route has led to that."""
+        self.has_kept_id = False
+        """Whether an address has shown the kept id."""
         self.endpoint = endpoint
         """With the address of the last attempt."""
         self.untried: list[Address] = []
@@ -44,6 +49,14 @@ class Route:
     def has_several_members(self) -> bool:
         return has_several_hosts(self.untried)
 
+    def following(self) -> Route:
+        """Return a route to the address of the last attempt, whose cluster may replace the kept one."""
+        route = copy(self)
+        route.follows, route.attempts_count = True, 0
+        route.untried = [] if self.endpoint.address is None else [self.endpoint.address]
+        route.endpoint = self.endpoint.as_listed
+        return route
+
     def look_up(self, timeout_s: float, closing: Signal) -> None:
         """Find the addresses, unless some are left, or a proxy finds them.  Raises OSError, ValueError and Closed."""
         host, port = self.endpoint.host, self.endpoint.port
@@ -59,11 +72,12 @@ class Route:
         """Connect to the next address that accepts, and check its cluster; raises WireError, OSError and ValueError."""
         channel = self._open(timeout_s)
         cluster, place = self._candidates.cluster, Place(self.endpoint.as_listed, self.endpoint.address, self._members)
-        has_choice = len(self._candidates.all) > 1 or bool(self._members)
+        has_choice = len(self._candidates.all) > 1 or bool(self._members) or self._candidates.is_part
         if self._settings.keeps_cluster and (has_choice or cluster.could_refuse(place)):
             try:
                 cluster_id = cluster_id_at(Line(channel, self._settings, None), now() + timeout_s)
-                admit(cluster, channel, cluster_id, place)
+                admit(cluster, channel, cluster_id, place, is_gone=self.follows or not has_choice)
+                self.has_kept_id = self.has_kept_id or bool(cluster_id)
             except BaseException:
                 channel.close()
                 raise

@@ -127,6 +127,25 @@ def test_a_client_follows_a_restore_in_place(clusters, relays, connect, make_cli
         assert name_at(client) == "other"
 
 
+def test_a_stray_member_is_used_only_while_its_cluster_is_gone(clusters, relays, connect, make_client, monkeypatch):
+    form = "aio" if make_client.form == "asyncio" else "blocking"
+    monkeypatch.setattr(f"actcd.client.{form}.caller.IDLE_S_MAX", -1)  # each call takes a new connection
+    stray, healthy = relays
+    healthy.target = clusters[0]
+    client = connect([stray.endpoint, healthy.endpoint])
+    assert name_at(client) == "ours"
+    stray.target = clusters[1]
+    assert name_at(client) == "ours"
+    with pytest.raises(Unavailable, match="only if no other endpoint has the former id"):
+        client.admin.defragment(stray.endpoint)
+    with closing(Relay(clusters[0])) as dead:
+        healthy.target = dead
+    assert name_at(client) == "other"
+    healthy.target = clusters[0]
+    stray.close()
+    assert name_at(client) == "ours"
+
+
 def test_an_address_of_a_name_is_skipped_until_the_used_ones_are_gone(clusters, relays, connect, tmp_path):
     with NameServer(tmp_path).in_this_process() as names, closing(Relay(clusters[0])) as further:
         names.publish(NAME, relays[0].endpoint, relays[1].endpoint, further.endpoint)
@@ -153,12 +172,16 @@ def test_no_write_reaches_another_cluster_through_its_grpc_proxy(clusters, relay
 
 
 def test_the_grpc_proxy_keeps_the_cluster_of_its_first_endpoint_and_follows_its_restore(clusters, relays, tmp_path):
-    proxy = GrpcProxy(actcd_proxy(), tmp_path, behind=[relays[0].endpoint, clusters[1].endpoint, clusters[0].endpoint])
+    relays[1].target = clusters[0]
+    proxy = GrpcProxy(actcd_proxy(), tmp_path, behind=[relays[0].endpoint, clusters[1].endpoint, relays[1].endpoint])
     with running(proxy), Client(proxy.endpoint, user=ROOT_USER, timeout=WAIT_S) as client:
         wait_for(lambda: "it belongs to another cluster" in proxy.log_tail(), WAIT_S, "the proxy skips the endpoint")
         assert {client.get("name").text for _ in range(9)} == {"ours"}
         relays[0].target = clusters[1]
         relays[0].cut()
+        wait_for(lambda: "only if no other endpoint" in proxy.log_tail(), WAIT_S, "the proxy skips the stray member")
+        assert {client.get("name").text for _ in range(9)} == {"ours"}
+        relays[1].close()
         wait_for(lambda: name_at(client) == "other", WAIT_S, "the proxy follows")
         assert {client.get("name").text for _ in range(9)} == {"other"}
 

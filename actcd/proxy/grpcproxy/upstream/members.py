@@ -100,6 +100,8 @@ class Members:
         self._first_tried = Signal()
         """Set when an attempt to connect to the first endpoint has ended."""
         self._members: dict[Target, _Member] = {}
+        self._unserved: set[Target] = set()
+        """The targets whose last attempt has not reached the kept cluster."""
         self._tls = None if settings.tls is None else settings.tls.value()
         self._tls_look_s = 0.0
 
@@ -164,6 +166,7 @@ class Members:
                 member.task = self._run(self._keep(target, member))
         for target in self._members.keys() - set(self.picker.endpoints):
             member = self._members.pop(target)
+            self._unserved.discard(target)
             if member.task is not None:
                 member.task.cancel()
 
@@ -184,6 +187,7 @@ class Members:
                 member.address = link.channel.peer_address
             except (WireError, OSError, ValueError) as error:
                 self._note_attempt(target)
+                self._unserved.add(target)
                 if (is_stranger := isinstance(error, OtherClusterError)) not in logged:
                     logged.add(is_stranger)
                     self._logger.warning("cannot connect to an endpoint", endpoint=str(target), error=reason_of(error))
@@ -191,6 +195,7 @@ class Members:
                 pause_s = min(2 * pause_s, RECONNECT_S_MAX)
                 continue
             self._note_attempt(target)
+            self._unserved.discard(target)
             pause_s, logged = RECONNECT_S, set()
             for follower in self.followers:
                 follower.tell(Connected())
@@ -219,7 +224,8 @@ class Members:
                 await self._first_tried.wait(0, HEAD_START_S)
             reached = {each: self._members[each].address for each in self.targets.connected()}
             place = self.targets.place_of(target, channel.peer_address, reached)
-            await admit(self._cluster, channel, cluster_id, place)
+            is_gone = self._unserved.issuperset(self.targets.witnesses_of(target))
+            await admit(self._cluster, channel, cluster_id, place, is_gone=is_gone)
         except BaseException:
             await channel.close()
             raise

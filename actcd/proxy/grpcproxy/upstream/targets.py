@@ -60,6 +60,10 @@ class Targets:
         """Return the listed endpoints, the healthy ones first."""
         return tuple(each.endpoint for each in self.picker.by_health() if not each.address)
 
+    def witnesses_of(self, target: Target) -> list[Target]:
+        """Return the other targets that show whether the kept cluster is gone.  DNS may have moved a name away."""
+        return [each for each in self.picker.endpoints if each != target and (not each.address or each in self._found)]
+
     def place_of(self, target: Target, peer_address: str, reached: Mapping[Target, str]) -> Place:
         """Return the other end of a new connection to *target*.  *reached* has the addresses of the working ones.
 
