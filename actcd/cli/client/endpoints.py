@@ -12,6 +12,7 @@ from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import ENDPOINTS, GLOBAL, client_of, print_options
 from actcd.cli.client.printing import EndpointHash, EndpointHealth, EndpointStatus, print_response
 from actcd.cli.command import Command
+from actcd.cli.names import has_etcds_name
 from actcd.cli.option import number_option, switch
 from actcd.cli.tools.output import put_line
 from actcd.client.blocking.admin import Admin
@@ -27,6 +28,8 @@ from actcd.proto.rpc_pb2 import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from google.protobuf.message import Message
 
     from actcd.cli.client.connection import CommandClient
@@ -47,7 +50,14 @@ def each_endpoint(given: Invocation) -> list[CommandClient]:
         with client:
             members = client.call(METHODS["MemberList"], MemberListRequest(linearizable=True)).members
         endpoints = [url for member in members for url in member.clientURLs]
+        if not has_etcds_name() and client.complete_settings().uses_tls:
+            endpoints = [url for member in members for url in _secure_or_all(member.clientURLs)]
     return [client.at(endpoint) for endpoint in endpoints]
+
+
+def _secure_or_all(urls: Sequence[str]) -> Sequence[str]:
+    """Return the URLs of a member for a command with TLS.  A member without one is not left out in silence."""
+    return [url for url in urls if not url.startswith("http:")] or urls
 
 
 def _status(given: Invocation) -> None:

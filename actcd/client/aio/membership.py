@@ -52,9 +52,11 @@ class Membership:
         """Replace the endpoints by the addresses that the voting members announce."""
         answer = await self._caller.call(MEMBERS, rpc.MemberListRequest(linearizable=True), timeout_s=timeout_s)
         urls = [url for member in answer.members if not member.isLearner for url in member.clientURLs]
-        if not urls:
-            raise EtcdError("the members announce no addresses for clients")
-        found = self._caller.settings.endpoints_of(urls)
+        settings = self._caller.settings
+        found = settings.endpoints_of(urls) if urls else []
+        found = [each for each in found if not (each.is_plain and settings.uses_tls)]
+        if not found:
+            raise EtcdError(f"the members announce no addresses for clients{' with TLS' * settings.uses_tls}")
         if set(found) != set(self._caller.candidates.listed):
             report(f"the endpoints are now {', '.join(map(str, found))}", is_failure=False)
         self._caller.candidates.replace(found, self._shuffle)
@@ -95,7 +97,8 @@ async def only_at(caller: Caller, endpoint: Endpoint, *, in_any_cluster: bool = 
     if candidates.is_part and candidates.cluster.id:
         with suppress(Unavailable):  # only the client's own connection can follow a restore
             await caller.connect(now() + caller.settings.connect_timeout_s, "find the cluster")
-    alone = Caller(caller.settings._replace(endpoints=[endpoint], srv_domain=""), caller.login, candidates)
+    settings = caller.settings._replace(endpoints=[endpoint], srv_domain="", wants_tls=caller.settings.uses_tls)
+    alone = Caller(settings, caller.login, candidates)
     try:
         yield alone
     finally:
