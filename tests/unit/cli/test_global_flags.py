@@ -2,7 +2,7 @@
 
 import pytest
 
-from actcd.cli.client.options import ENDPOINTS, WRITE_OUT, from_variables
+from actcd.cli.client.options import ENDPOINTS, WRITE_OUT, client_of, from_variables
 from actcd.cli.client.program import load
 from actcd.cli.names import command_first, is_for_client
 from actcd.cli.parser import BadFlag, read
@@ -61,3 +61,18 @@ def test_the_version_and_the_help_accept_global_flags(line, flags):
 def test_a_member_keeps_its_flags_and_the_version_refuses_others():
     assert command_first(["--debug", "--discovery-srv", "a"]) == ["--debug", "--discovery-srv", "a"]
     assert command_first(["--endpoint=a", "version"]) == ["version", "--endpoint=a"]
+
+
+@pytest.mark.parametrize(
+    ("name", "line", "variables", "endpoint"),
+    [
+        ("actcd", "get a", {}, "test:1"),
+        ("actcd", "get a --endpoints=127.0.0.1:2379", {}, "127.0.0.1:2379"),
+        ("actcd", "get a", {"ETCDCTL_ENDPOINTS": "own:1"}, "own:1"),
+        ("etcdctl", "get a", {}, "127.0.0.1:2379"),
+    ],
+)
+def test_commands_find_the_store_of_a_test_as_programs_do(monkeypatch, name, line, variables, endpoint):
+    monkeypatch.setattr("sys.argv", [name])
+    monkeypatch.setenv("ETCD_ENDPOINTS", "test:1")
+    assert client_of(parsed(line, **variables)).endpoints == [endpoint]
