@@ -56,7 +56,7 @@ def endpoints_in(records: tuple[dns_srv.SrvEndpoint, ...], settings: Settings) -
     domain = settings.srv_domain.rstrip(".").lower()
     endpoints = []
     for record in records:
-        is_vouched = settings.ca is not None or record.srv.target.lower().endswith(f".{domain}")
+        is_vouched = settings.ca is not None or record.srv.name.lower().endswith(f".{domain}")
         endpoint = read_endpoint(record.url, server_name=settings.server_name or ("" if is_vouched else domain))
         if endpoint.tls or not settings.wants_tls:
             endpoints.append(endpoint)

@@ -24,7 +24,7 @@ class Wire:
     def __init__(self, endpoint: Endpoint, context: ssl.SSLContext | None, limits: Limits) -> None:
         """Use TLS if there is a *context*."""
         self.http2 = Connection(limits)
-        self._tls = None if context is None else _Tls(context, endpoint.server_name or endpoint.host)
+        self._tls = None if context is None else _Tls(context, endpoint.server_name or endpoint.host.removesuffix("."))
 
     def receive(self, data: bytes) -> None:
         """Process received bytes; raises WireError."""

@@ -48,7 +48,7 @@ class Proxies(NamedTuple):
 
     def is_exempt(self, host: str, port: int) -> bool:
         """Whether *host* is loopback, or NO_PROXY covers it."""
-        host, address = host.lower(), _address(host)
+        host, address = host.lower().removesuffix("."), _address(host)
         if host == "localhost" or (address is not None and address.is_loopback):
             return True
         return any(_covers(entry, host, port) for entry in self.exceptions)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.config.errors import BadValue
 from actcd.config.urls import parse_initial_cluster
+from actcd.inputs.addresses import host_port
 from actcd.net.dns_query import LookupFailed
 from actcd.net.dns_srv import service_of
 
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.config.urls import InitialMember, Url
-    from actcd.net.dns_srv import Lookup
+    from actcd.net.dns_srv import Lookup, Srv
 
     Resolve = Callable[[str], str]
 
@@ -73,8 +74,13 @@ def peers_in_dns(domain: str, suffix: str, lookup: Lookup) -> list[str]:
     urls: list[str] = []
     for scheme in ("https", "http"):
         with suppress(LookupFailed):
-            urls += [f"{scheme}://{srv.address}" for srv in lookup(service_of(SERVICE, suffix, scheme), domain)]
+            urls += [_url(scheme, srv) for srv in lookup(service_of(SERVICE, suffix, scheme), domain)]
     return urls
+
+
+def _url(scheme: str, srv: Srv) -> str:
+    """Return the peer URL without a final dot, because it has to equal the one that the member advertises."""
+    return f"{scheme}://{host_port(srv.name, srv.port)}"
 
 
 def _members(
@@ -98,12 +104,11 @@ def _members(
         member_name = next(names) if url is None else name
         if url is not None and url.scheme != scheme:
             mismatch = (
-                f"bootstrap at {scheme}://{srv.address} from DNS for {service} has scheme mismatch with expected peer "
-                f"{url}"
+                f"bootstrap at {_url(scheme, srv)} from DNS for {service} has scheme mismatch with expected peer {url}"
             )
             continue
         is_empty = False
-        yield f"{member_name}={scheme}://{srv.address}"
+        yield f"{member_name}={_url(scheme, srv)}"
     if is_empty and mismatch is not None:
         raise LookupFailed(mismatch)
 

@@ -22,12 +22,14 @@ RECORDS = {
 }
 
 
-def test_records_come_from_the_name_server_best_first(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The dot at the end of a name in DNS is not part of the host name."""
+def test_records_come_from_the_name_server_best_first(monkeypatch, tmp_path) -> None:
+    """The final dot excludes the search domains.  With it, the C library would not find a name of the hosts file."""
+    (tmp_path / "hosts").write_text("10.0.0.1 b B.example.org # a.example.org\n10.0.0.2 aa.example.org\n")
+    monkeypatch.setattr("actcd.net.dns_srv.HOSTS", tmp_path / "hosts")
     with serving(RECORDS) as address:
         use(address, monkeypatch)
         assert lookup_srv("etcd-client", "example.org") == [
-            Srv("a.example.org", 2379, 0, 0),
+            Srv("a.example.org.", 2379, 0, 0),
             Srv("b.example.org", 2379, 10, 0),
         ]
         assert lookup_srv("none", "example.org") == []
