@@ -117,7 +117,7 @@ def test_a_client_follows_a_restore_in_place(clusters, relays, connect, make_cli
     client = connect([relays[0].endpoint, clusters[1].endpoint][:count])
     with client.cache("name") as cache:
         assert cache["name"].text == "ours"
-        wait_for(lambda: cache._watch._cluster_id, WAIT_S, "the watch is created")
+        wait_for(lambda: cache._watch._header.cluster_id, WAIT_S, "the watch is created")
         relays[0].target = clusters[1]
         form = "aio" if make_client.form == "asyncio" else "blocking"
         monkeypatch.setattr(f"actcd.client.{form}.caller.IDLE_S_MAX", -1)  # each call takes a new connection
