@@ -1,8 +1,8 @@
 """Protects the children of uWSGI from the threads that a client or a node starts in their master.
 
 By default, uWSGI forks without taking the GIL and without Python's hooks.  If a thread has the GIL just then, the child
-hangs for ever.  So this module turns on uWSGI's option for these hooks.  Mules, spoolers and mounts, which that option
-does not cover, get a weaker protection.
+hangs for ever.  So this module turns on uWSGI's option for these hooks.  It does not cover mules, spoolers and mounts,
+so with these the start fails.
 
 Green threads do not hold the GIL at a fork, but the master never runs them after the import.  With --daemonize2, no
 thread outlasts the import, because its process exits.
@@ -13,16 +13,12 @@ from __future__ import annotations
 import os
 import sys
 import threading
-import time
-from functools import cache
 from typing import Final
 
 from actcd.client.log import logger
 
-SETTLE_S: Final = 0.2
-"""Seconds that a new thread gets to connect and reach its first long wait."""
-CRASH_WITH_HOOKS: Final = frozenset(("mule", "mules", "mount", "worker-mount"))
-"""Options of uWSGI 2.0 whose code runs without the GIL once the hooks are on."""
+WITHOUT_HOOKS: Final = frozenset(("mule", "mules", "mount", "worker-mount", "spooler"))
+"""Options with which uWSGI 2.0 crashes once the hooks are on, or forks without them."""
 
 _halting_id = 0
 """The id of the importing process, if its threads do not run after the import."""
@@ -40,10 +36,16 @@ def prepare_for_fork(thread: threading.Thread) -> None:
     is_green = thread.native_id == threading.get_native_id()
     if (is_green and uwsgi.masterpid()) or "daemonize2" in uwsgi.opt:
         _halting_id = os.getpid()
-    if not is_green and CRASH_WITH_HOOKS.isdisjoint(uwsgi.opt):
-        _turn_on_hooks()
-    _forget_waiters_at_forks()
-    time.sleep(SETTLE_S)
+    if is_green:
+        return
+    if options := WITHOUT_HOOKS.intersection(uwsgi.opt):
+        logger().critical(
+            "stopping uWSGI: with --%s, its children could hang beside the caches, leases or nodes that were created "
+            "at import; give uWSGI --lazy-apps, or create them in a worker",
+            min(options),
+        )
+        os._exit(1)  # uWSGI would go on without the application after an exception
+    _turn_on_hooks()
 
 
 def check_owner_renews(owner_id: int) -> None:
@@ -68,19 +70,3 @@ def _turn_on_hooks() -> None:
 
     path = getattr(sys.modules.get("pyuwsgi"), "__file__", None)  # that package has uWSGI as a module, not a program
     ctypes.CDLL(path).uwsgi_manage_opt(b"py-call-uwsgi-fork-hooks", b"1")
-
-
-@cache
-def _forget_waiters_at_forks() -> None:
-    """Let the C library clear Python's table of threads that wait for locks, in each child.
-
-    The table's entries lie on the stacks of these threads.  A child's new threads overwrite those stacks, and the
-    release of any lock can then crash.
-    """
-    import ctypes
-
-    library, forget = ctypes.CDLL(None), ctypes.pythonapi["_PyParkingLot_AfterFork"]
-    if hasattr(library, "__register_atfork"):  # glibc does not export pthread_atfork
-        library["__register_atfork"](None, None, forget, None)
-    else:
-        library.pthread_atfork(None, None, forget)

@@ -1,4 +1,4 @@
-"""A child that was forked without Python's hooks, as a mule of uWSGI.  Each case is its first use of the client."""
+"""A child that was forked without Python's hooks, as uWSGI's green ones.  Each case is its first use of the client."""
 
 import pytest
 
@@ -7,20 +7,19 @@ from tests.e2e.python_client.programs import output_of
 pytestmark = pytest.mark.e2e
 
 PROLOGUE = """
-import asyncio, ctypes, json, os, signal, sys, threading, time, traceback, types
+import asyncio, ctypes, json, os, signal, sys, threading, time, traceback
 from actcd import AsyncClient, Client
 
 options = {**json.loads(sys.argv[1]), "timeout": 60}
 # A thread that waits for the GIL at the fork would later demand it in the child, where nothing takes it.
 sys.setswitchinterval(1000)
-uwsgi = sys.modules["uwsgi"] = types.SimpleNamespace(worker_id=lambda: 0, masterpid=lambda: 0, opt={"mule": True})
 
 def in_child(function):
-    time.sleep(0.2)  # the other threads reach their waits, as in the master of uWSGI
+    time.sleep(0.2)  # the other threads reach their waits
     child = ctypes.PyDLL(None).fork()
     if not child:
         signal.alarm(100)
-        uwsgi.worker_id = lambda: 1
+        ctypes.pythonapi._PyParkingLot_AfterFork()  # the table of waiting threads, which green ones do not enter
         try:
             function()
         except BaseException:
@@ -119,19 +118,6 @@ with Client(**options) as client, warnings.catch_warnings(record=True) as seen:
     in_child(lambda: print(client.get("idle").text, [str(each.message) for each in seen], flush=True))
 """
 
-WAITERS = """
-lock = threading.Lock()
-lock.acquire()
-threading.Thread(target=lock.acquire, daemon=True).start()
-
-def take_again():
-    lock.release()  # Python hands the lock to a waiter that it still knows
-    print(lock.acquire(blocking=False), flush=True)
-
-with Client(**options) as client, client.lease(600):
-    in_child(take_again)
-"""
-
 GREEN = """
 client = Client(**options)
 cache = client.cache("green")
@@ -160,10 +146,6 @@ monkey.patch_all(os=False)  # so waitpid() lets no green thread of the parent ru
 @pytest.mark.client
 def test_an_inherited_green_thread_reads_nothing_from_its_parents_connection(secure_options):
     assert output_of(PATCHED + PROLOGUE + GREEN, secure_options) == "True\n"
-
-
-def test_a_child_forgets_the_threads_that_wait_for_locks_in_its_parent(secure_options):
-    assert output_of(PROLOGUE + WAITERS, secure_options) == "True\n"
 
 
 def test_a_child_closes_the_connections_that_only_their_client_knows(secure_options):

@@ -11,7 +11,6 @@ from http.client import HTTPConnection
 
 import pytest
 
-from actcd import Client
 from tests.e2e.harness import ROOT, wait_for
 
 pytestmark = [pytest.mark.e2e, pytest.mark.client]
@@ -40,13 +39,6 @@ def spin(master=os.getpid()):
 threading.Thread(target=spin, daemon=True).start()
 """
 
-MULE = """
-import os, time
-from app import client
-
-client.put(os.environ["MULE_KEY"], "runs")
-time.sleep(600)
-"""
 
 GREEN = """
 from gevent import monkey
@@ -124,10 +116,9 @@ def test_workers_serve_although_a_thread_of_their_master_is_busy(command, argume
         "--module=app --processes=2",
         "--module=app --master --lazy-apps",
         "--module=app --master --shared-import=app",
-        "--module=app --master --spooler=jobs",
-        "--module=app --master --mules=2",
-        "--mount=/=app:application --master --manage-script-name",
-        "--module=app --master --worker-mount=/second=app:application --single-interpreter",
+        "--module=app --master --lazy-apps --spooler=jobs",
+        "--module=app --master --lazy-apps --mules=2",
+        "--mount=/=app:application --master --lazy-apps --manage-script-name",
     ],
 )
 def test_other_ways_to_run_uwsgi_serve(arguments, secure_options, tmp_path):
@@ -136,18 +127,22 @@ def test_other_ways_to_run_uwsgi_serve(arguments, secure_options, tmp_path):
             assert get() > 0
 
 
-@pytest.mark.parametrize("source", ["argument", "file", "variable"])
-def test_a_mule_uses_the_client_of_its_master(source, secure_options, tmp_path):
-    (tmp_path / "mule.py").write_text(MULE)
-    (tmp_path / "mule.ini").write_text("[uwsgi]\nmule = mule.py\n")
-    argument = {"argument": "--mule=mule.py", "file": "--ini=mule.ini"}.get(source, "")
-    variables = {"UWSGI_MULE": "mule.py"} if source == "variable" else {}
-    key = f"/mules/{source}"
-    with (
-        Client(**json.loads(secure_options), timeout=60) as client,
-        uwsgi(tmp_path, WITH_A_CACHE, f"--module=app {argument}", OPTIONS=secure_options, MULE_KEY=key, **variables),
-    ):
-        wait_for(lambda: client.get(key), 30, "the mule has written")
+@pytest.mark.parametrize(
+    ("arguments", "variables"),
+    [
+        ("--module=app --mules=2", {}),
+        ("--module=app --ini=mule.ini", {}),
+        ("--module=app", {"UWSGI_MULES": "1"}),
+        ("--module=app --spooler=jobs", {}),
+        ("--mount=/=app:application", {}),
+    ],
+)
+def test_a_master_with_a_thread_stops_before_it_forks_without_hooks(arguments, variables, secure_options, tmp_path):
+    (tmp_path / "mule.ini").write_text("[uwsgi]\nmules = 1\n")
+    log = tmp_path / "uwsgi.log"
+    with uwsgi(tmp_path, WITH_A_CACHE, f"--master {arguments}", OPTIONS=secure_options, **variables):
+        wait_for(lambda: "give uWSGI --lazy-apps" in log.read_text(), 60, "uWSGI has ended")
+    assert "spawned" not in log.read_text()
 
 
 @pytest.mark.parametrize(

@@ -18,13 +18,13 @@ def uwsgi_with(*options, worker_id=0, master_id=os.getpid):
 @pytest.mark.parametrize(
     ("uwsgi", "on_main_thread", "expected"),
     [
-        (uwsgi_with("master"), True, ["hooks", "waiters", uwsgi_master.SETTLE_S]),
-        (uwsgi_with("mule-msg-size"), True, ["hooks", "waiters", uwsgi_master.SETTLE_S]),
+        (uwsgi_with("master"), True, ["hooks"]),
+        (uwsgi_with("mule-msg-size"), True, ["hooks"]),
         *(
-            (uwsgi_with("master", each), True, ["waiters", uwsgi_master.SETTLE_S])
-            for each in ("mule", "mules", "mount", "worker-mount")
+            (uwsgi_with("master", each), True, ["exit", "hooks"])
+            for each in ("mule", "mules", "mount", "worker-mount", "spooler")
         ),
-        (uwsgi_with(master_id=lambda: 0), True, ["hooks", "waiters", uwsgi_master.SETTLE_S]),
+        (uwsgi_with(master_id=lambda: 0), True, ["hooks"]),
         (uwsgi_with("mule", master_id=os.getppid), True, []),
         (uwsgi_with(), False, []),
         (uwsgi_with(worker_id=1), True, []),
@@ -37,8 +37,7 @@ def test_a_new_thread_prepares_for_the_forks_of_uwsgi(monkeypatch, uwsgi, on_mai
     steps = []
     monkeypatch.setitem(sys.modules, "uwsgi", uwsgi)
     monkeypatch.setattr(uwsgi_master, "_turn_on_hooks", lambda: steps.append("hooks"))
-    monkeypatch.setattr(uwsgi_master, "_forget_waiters_at_forks", lambda: steps.append("waiters"))
-    monkeypatch.setattr(uwsgi_master, "time", SimpleNamespace(sleep=steps.append))
+    monkeypatch.setattr(uwsgi_master, "os", SimpleNamespace(getpid=os.getpid, _exit=lambda _: steps.append("exit")))
 
     def start():
         Background(lambda: None, "test").join()
@@ -64,10 +63,10 @@ def test_a_new_thread_prepares_for_the_forks_of_uwsgi(monkeypatch, uwsgi, on_mai
 def test_uwsgi_is_stopped_if_the_process_with_the_leases_has_exited(
     monkeypatch, option, worker_id, parent_id, owner_id, expected
 ):
-    uwsgi, steps = uwsgi_with(option, "mule", master_id=lambda: 10), []
+    uwsgi, steps = uwsgi_with(option, master_id=lambda: 10), []
     system = SimpleNamespace(getpid=lambda: 10, getppid=lambda: parent_id, _exit=lambda _: steps.append("exit"))
     monkeypatch.setitem(sys.modules, "uwsgi", uwsgi)
-    for name, value in {"os": system, "_halting_id": 0, "_forget_waiters_at_forks": int, "SETTLE_S": 0}.items():
+    for name, value in {"os": system, "_halting_id": 0, "_turn_on_hooks": int}.items():
         monkeypatch.setattr(uwsgi_master, name, value)
     Background(lambda: None, "test").join()
 
