@@ -138,8 +138,7 @@ def test_a_stray_member_is_used_only_while_its_cluster_is_gone(clusters, relays,
     assert name_at(client) == "ours"
     with pytest.raises(Unavailable, match="only if no other endpoint has the former id"):
         client.admin.defragment(stray.endpoint)
-    with closing(Relay(clusters[0])) as dead:
-        healthy.target = dead
+    healthy.target = clusters[1]
     assert name_at(client) == "other"
     healthy.target = clusters[0]
     stray.close()

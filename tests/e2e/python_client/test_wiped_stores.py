@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from actcd import Client
-from actcd.client import Reload
+from actcd.client import Reload, Watch
 from tests.e2e.harness import Server, running_together, wait_for
 from tests.e2e.python_client.balancers import Relay
 from tests.e2e.python_client.waiting import WAIT_S
@@ -23,6 +23,30 @@ def twins(member, tmp_path_factory):
         yield servers
 
 
+def fill(twins, *seeds):
+    for twin, values in zip(twins, seeds, strict=True):
+        with Client(twin.endpoint, timeout=WAIT_S) as filler:
+            filler.delete(prefix="cached/")
+            for key, value in values.items():
+                filler.put(f"cached/{key}", value)
+
+
+def test_a_store_that_is_replaced_before_the_first_watch_is_noticed(twins, monkeypatch):
+    def replace(watch):
+        load(watch)
+        monkeypatch.undo()
+        relay.target = twins[1]
+        relay.cut()
+        wait_for(lambda: not watch._channel.poll(), WAIT_S, "the connection has ended")
+
+    fill(twins, {"a": "old"}, {"a": "new"})
+    load = Watch.load
+    monkeypatch.setattr(Watch, "load", replace)
+    with closing(Relay(twins[0])) as relay, Client(relay.endpoint, timeout=WAIT_S) as client:
+        cache = client.cache(prefix="cached/")
+        wait_for(lambda: cache["cached/a"].text == "new", WAIT_S, "the cache reloads")
+
+
 @pytest.mark.parametrize(
     ("changes", "is_failover", "is_noticed"),
     [
@@ -38,11 +62,7 @@ def test_a_cache_reloads_if_the_past_has_changed(twins, make_client, monkeypatch
     for form in ("aio", "blocking"):
         monkeypatch.setattr(f"actcd.client.{form}.cache.SAMPLE_BYTES", 1)
     seed, seen = dict.fromkeys("abc", "same"), []
-    for twin, values in zip(twins, (seed, seed | changes), strict=True):
-        with Client(twin.endpoint, timeout=WAIT_S) as filler:
-            filler.delete(prefix="cached/")
-            for key, value in values.items():
-                filler.put(f"cached/{key}", value)
+    fill(twins, seed, seed | changes)
     with closing(Relay(twins[0])) as relay, closing(make_client(relay.endpoint, timeout=WAIT_S)) as client:
         cache = client.cache(prefix="cached/", on_change=seen.append)
         wait_for(lambda: cache._watch._header.member_id, WAIT_S, "the watch is created")
