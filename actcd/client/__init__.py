@@ -61,7 +61,7 @@ if TYPE_CHECKING:
     from actcd.client.blocking.transaction import Transaction
     from actcd.client.blocking.watch import Watch
     from actcd.client.conditions import Condition, Key
-    from actcd.client.operations import Delete, Get, Put, Txn, TxnResult
+    from actcd.client.operations import Delete, Get, Operation, Put, Txn, TxnResult
     from actcd.client.queues.jobs import Job, JobInfo, QueueStatus
     from actcd.client.recipes import Contenders
     from actcd.client.settings import CallInfo
@@ -117,6 +117,7 @@ __all__ = [
     "NoSpace",
     "NotHeld",
     "NotSupported",
+    "Operation",
     "OutcomeUnknown",
     "Permission",
     "PermissionDenied",
@@ -173,6 +174,7 @@ _LATER: Final = {
     "Key": "conditions",
     "Lease": "blocking.lease",
     "Lock": "blocking.lock",
+    "Operation": "operations",
     "PriorityQueue": "blocking.queue",
     "Put": "operations",
     "Queue": "blocking.queue",

@@ -14,10 +14,12 @@ if TYPE_CHECKING:
 class Condition:
     """A comparison that the server evaluates.  It has no truth value in Python, so ``A and B`` cannot drop A."""
 
-    __slots__ = ("compare",)
+    __slots__ = ("compare", "further")
 
-    def __init__(self, compare: rpc.Compare) -> None:
+    def __init__(self, compare: rpc.Compare, *further: rpc.Compare) -> None:
         self.compare = compare
+        self.further = further
+        """Comparisons that have to hold, too."""
 
     def __bool__(self) -> NoReturn:
         raise TypeError(
@@ -40,12 +42,12 @@ class Condition:
         return f"Condition({' '.join(str(self.compare).split())})"
 
 
-def compare_of(condition: Condition | rpc.Compare) -> rpc.Compare:
-    """Return the message of *condition*; raises TypeError."""
+def compares_of(condition: Condition | rpc.Compare) -> tuple[rpc.Compare, ...]:
+    """Return the messages of *condition*; raises TypeError."""
     if isinstance(condition, Condition):
-        return condition.compare
+        return condition.compare, *condition.further
     if isinstance(condition, rpc.Compare):
-        return condition
+        return (condition,)
     raise TypeError(f"a condition is a comparison such as Key('/a').version == 1, not {condition!r}")
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, SupportsIndex
 
 from actcd.client.arguments import id_of
-from actcd.client.conditions import Condition, Key, compare_of
+from actcd.client.conditions import Condition, Key, compares_of
 from actcd.client.items import Item, Text, Value, encode, interval, item_of, strict_interval
 from actcd.client.log import warn_of_slash
 from actcd.client.queues.jobs import Acknowledgement, Addition
@@ -225,7 +225,7 @@ def request_of(txn: Txn, of_queues: Iterator[rpc.RequestOp] | None = None) -> rp
         return next(of_queues)
 
     return rpc.TxnRequest(
-        compare=[compare_of(condition) for condition in txn.when],
+        compare=[compare for condition in txn.when for compare in compares_of(condition)],
         success=[encoded(operation) for operation in txn.then],
         failure=[encoded(operation) for operation in txn.otherwise],
     )
@@ -241,7 +241,7 @@ def result_of(txn: Txn, response: rpc.TxnResponse, revision: int = 0) -> TxnResu
 
 def _warn_of_compared_prefixes(txn: Txn) -> None:
     """Warn of the conditions' keys that were probably meant as prefixes."""
-    for compare in map(compare_of, txn.when):
+    for compare, *_ in map(compares_of, txn.when):
         # The response does not show whether a compared key exists.  If an operation also uses it, it is no prefix.
         if compare.key.endswith(b"/") and not _has_operation_on(txn, compare.key):
             warn_of_slash("Key", compare.key, compare.range_end)

@@ -54,6 +54,8 @@ class Connections(NamedTuple):
     workers: Workers
     updates: WaitingLists
     known_queues: KnownQueues
+    wanted_jobs: set[bytes]
+    """The keys of the jobs that tasks of this client are about to take, so that its others try the next ones."""
     overdue_jobs: dict[Layout, set[Entry]]
     """The finished jobs of each queue that an outage has kept from being deleted."""
     namespace: KeyNamespace | None
@@ -81,7 +83,9 @@ class Connections(NamedTuple):
         renewer = Renewer(calls, workers)
         calls.on_other_cluster = renewer.check_all
         streams = WatchStreams(watches, workers)
-        return cls(calls, watches, streams, renewer, membership, workers, WaitingLists(), KnownQueues(), {}, namespace)
+        return cls(
+            calls, watches, streams, renewer, membership, workers, WaitingLists(), KnownQueues(), set(), {}, namespace
+        )
 
     def within(self, timeout_s: Duration | None) -> Self:
         """Return the same connections for an operation that ends after *timeout_s*; None: it has no limit."""

@@ -109,7 +109,7 @@ class AsyncTaking[J: Job | None]:
                 entries.append(entry)
             elif not entries:
                 with suppress(OutcomeUnknown, LeaseNotFound):  # the next search shows the result
-                    await _record(self._connections, entry, entry.record.ended(), state, pause_s)
+                    await _record(self._connections, entry, None, state, pause_s)
                 return None
         try:
             return await self._claim(entries)
@@ -198,7 +198,7 @@ class AsyncTaking[J: Job | None]:
             raise _loss_of(entry)
 
 
-async def _record(connections: Connections, entry: Entry, record: Record, state: State, pause_s: int) -> bool:
+async def _record(connections: Connections, entry: Entry, record: Record | None, state: State, pause_s: int) -> bool:
     """End a failed attempt; return False if another consumer has taken the job."""
     lease_id = (await grant(connections, pause_s, None)).ID if pause_s else 0
     return (await connections.txn(entry.change(record, state, lease_id), repeatable=False)).succeeded

@@ -49,7 +49,7 @@ def commit_with(
 ) -> rpc.TxnResponse:
     """Return the response to the transaction that *build* makes with the encoded *parts*; raises LeaseLost."""
     held = [each.entry for each in parts if isinstance(each, Acknowledgement)]
-    are_held = [compare for entry in held for compare in entry.removal().compare]
+    are_held = [compare for entry in held for compare in entry.unchanged]
     while True:
         keys: list[bytes] = []
         operations = []
@@ -59,7 +59,7 @@ def commit_with(
                 operations.append(rpc.RequestOp(request_put=rpc.PutRequest(key=keys[-1], value=part.value)))
             else:
                 operations.append(rpc.RequestOp(request_txn=part.entry.removal()))
-        request = _requiring(build(iter(operations)), [created_at(key, 0) for key in keys], are_held)
+        request = _requiring(build(iter(operations)), _are_free(keys), are_held)
         answer = connections.txn(request, repeatable=False, timeout_s=timeout_s)
         if answer.succeeded or not parts:
             return answer
@@ -69,6 +69,16 @@ def commit_with(
             if not inner.responses[0].response_txn.succeeded:
                 names = " or ".join(name_of(entry.keys.value) for entry in held)
                 raise LeaseLost(f"the transaction has done nothing: {names} is done, or another consumer has taken it")
+
+
+def _are_free(keys: list[bytes]) -> list[rpc.Compare]:
+    """Return the conditions that *keys* do not exist: one for each queue and priority, to save operations."""
+    compares: dict[bytes, rpc.Compare] = {}
+    for key in keys:
+        compare = compares.setdefault(key.rpartition(b"/")[0], created_at(key, 0))
+        if compare.key != key:
+            compare.range_end = key + b"\0"
+    return [*compares.values()]
 
 
 def _requiring(request: rpc.TxnRequest, are_free: list[rpc.Compare], are_held: list[rpc.Compare]) -> rpc.TxnRequest:

@@ -167,6 +167,6 @@ class PriorityQueue(Queue):
 
     def addition(self, value: Value, priority: int = 0) -> Addition:
         """Return the operation that puts *value* with *priority* as a part of a transaction."""
-        if not 0 <= priority <= 0xFFFF:
+        if not 0 <= index(priority) <= 0xFFFF:
             raise ValueError(f"a priority is a number from 0 to 65535, not {priority}")
         return Addition(self._layout, encode(value), priority)

@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import math
 from contextlib import suppress
 from heapq import heappop, heappush
 from itertools import batched
@@ -31,6 +30,7 @@ if TYPE_CHECKING:
 
 CANDIDATES_MAX: Final = 16
 """Number of jobs to try after each search, so that several clients can take different ones at the same time."""
+FOUND_MAX: Final = 256
 GUESSES_MAX: Final = 2
 """Number of sections that a search reads in vain before it counts.  Other consumers may have emptied many."""
 CLAIMS_PER_READ: Final = 8
@@ -57,9 +57,15 @@ def take_first[T](
     """
     search = _Search(connections, layout, connections.within(timeout).deadline_s, stop)
     while not search.is_stopped:
-        if candidates := search.run():
-            if (taken := take(candidates[:1])) is not None:
-                return taken
+        if found := search.run():
+            wanted = connections.wanted_jobs
+            candidates = ([each for each in found if each.keys.value not in wanted] or found)[:CANDIDATES_MAX]
+            try:
+                wanted.add(candidates[0].keys.value)
+                if (taken := take(candidates[:1])) is not None:
+                    return taken
+            finally:
+                wanted.discard(candidates[0].keys.value)
             with suppress(RequestTooLarge):  # the server allows only smaller transactions
                 if candidates[1:] and (taken := take(candidates[1:])) is not None:
                     return taken
@@ -162,7 +168,7 @@ class _Search:
             connections.txn(clean_up(layout.keys(job_id)), repeatable=True)
         waiting = [*page.entries(leased, only_waiting=True)]
         self._sections.note_page(section, page, waiting, now())
-        self._found = sorted(self._found + waiting)[:CANDIDATES_MAX]
+        self._found = sorted(self._found + waiting)[:FOUND_MAX]
         self._guesses_count += not waiting
         rest = (page.end, section[1])
         if self._found and rest[0] != rest[1] and not layout.has_priorities:
@@ -179,11 +185,11 @@ class _Search:
 
     def wait(self) -> bool:
         """Wait until a job may have begun to wait since the search; return False if the call is over."""
-        until_s = min(self._deadline_s, self._sections.ends_s if len(self._sections) > 1 else math.inf)
+        until_s = min(self._deadline_s, self._sections.doubted_s)
         with suppress(Compacted):
             if now() < until_s and self._watch(until_s):
                 return True
-            if now() >= self._deadline_s or self.is_stopped:
+            if now() < self._sections.doubted_s:
                 return False
         self._sections = Sections(self._layout, now())
         return True

@@ -110,7 +110,7 @@ class Taking[J: Job | None]:
                 entries.append(entry)
             elif not entries:
                 with suppress(OutcomeUnknown, LeaseNotFound):  # the next search shows the result
-                    _record(self._connections, entry, entry.record.ended(), state, pause_s)
+                    _record(self._connections, entry, None, state, pause_s)
                 return None
         try:
             return self._claim(entries)
@@ -199,7 +199,7 @@ class Taking[J: Job | None]:
             raise _loss_of(entry)
 
 
-def _record(connections: Connections, entry: Entry, record: Record, state: State, pause_s: int) -> bool:
+def _record(connections: Connections, entry: Entry, record: Record | None, state: State, pause_s: int) -> bool:
     """End a failed attempt; return False if another consumer has taken the job."""
     lease_id = (grant(connections, pause_s, None)).ID if pause_s else 0
     return (connections.txn(entry.change(record, state, lease_id), repeatable=False)).succeeded

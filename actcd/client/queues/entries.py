@@ -82,6 +82,8 @@ class Entry(NamedTuple):
     record_revision: int
     """0 if it has no record."""
     stored_record: bytes
+    is_death_noted: bool
+    """Whether the job has had its pause since the record was written."""
 
     @property
     def record(self) -> Record:
@@ -92,17 +94,20 @@ class Entry(NamedTuple):
         """Return the state that a waiting job should have, as after its consumer's death, and its pause."""
         record = self.record
         state, pause_s = state_after(record.attempts, failures_max)
-        return (state, pause_s) if record.holder or state is State.FAILED else (State.WAITING, 0)
+        is_due = state is State.FAILED or (record.holder and not self.is_death_noted)
+        return (state, pause_s) if is_due else (State.WAITING, 0)
 
-    def change(self, record: Record, state: State, lease_id: int = 0) -> rpc.TxnRequest:
-        """Return the transaction that gives the job *record* and *state*."""
-        keys, request = self.keys, self._if_unchanged()
-        request.success.add(request_put=rpc.PutRequest(key=keys.record, value=record.encoded()))
+    def change(self, record: Record | None, state: State, lease_id: int = 0) -> rpc.TxnRequest:
+        """Return the transaction that gives the job *state*, and *record*; None: its holder seems to be dead."""
+        keys, request = self.keys, rpc.TxnRequest(compare=self.unchanged)
+        note = rpc.PutRequest(key=keys.record, value=record.encoded()) if record else rpc.PutRequest(key=keys.death)
+        request.success.add(request_put=note)
         if state is State.WAITING:
-            return _deleting(request, (keys.claim, keys.kind))
-        request.success.add(request_put=rpc.PutRequest(key=keys.claim, lease=lease_id))
+            return _deleting(request, (*keys.claims, keys.kind))
+        claim, other = keys.claims if state is State.HELD else keys.claims[::-1]
+        request.success.add(request_put=rpc.PutRequest(key=claim, lease=lease_id))
         request.success.add(request_put=rpc.PutRequest(key=keys.kind, value=state.value, lease=lease_id))
-        return request
+        return _deleting(request, [other] if self.record_revision else [])
 
     def attempt_of(self, holder: str) -> Record:
         """Return the record of the next attempt."""
@@ -128,15 +133,13 @@ class Entry(NamedTuple):
 
     def removal(self) -> rpc.TxnRequest:
         """Return the transaction that deletes the job, and first its value.  It also works in a full store."""
-        keys = self.keys
-        others = (keys.claim, keys.kind, keys.record) if self.record_revision else ()
-        return _deleting(self._if_unchanged(), (keys.value, *others))
+        request = _deleting(rpc.TxnRequest(compare=self.unchanged), [self.keys.value])
+        return _forgetting(request, self.keys) if self.record_revision else request
 
-    def _if_unchanged(self) -> rpc.TxnRequest:
-        value, record = self.keys.value, self.keys.record
-        return rpc.TxnRequest(
-            compare=[changed_at(value, self.value_revision), changed_at(record, self.record_revision)]
-        )
+    @property
+    def unchanged(self) -> tuple[rpc.Compare, rpc.Compare]:
+        """The conditions that no consumer has taken the job since."""
+        return changed_at(self.keys.value, self.value_revision), changed_at(self.keys.record, self.record_revision)
 
 
 def end_of_failure(keys: JobKeys, *, deletes_value: bool) -> rpc.TxnRequest:
@@ -144,13 +147,19 @@ def end_of_failure(keys: JobKeys, *, deletes_value: bool) -> rpc.TxnRequest:
     has_failed = rpc.Compare(
         key=keys.kind, target=rpc.Compare.VALUE, result=rpc.Compare.EQUAL, value=State.FAILED.value
     )
-    others = (keys.claim, keys.kind, keys.record)
-    return _deleting(rpc.TxnRequest(compare=[has_failed]), (keys.value, *others) if deletes_value else others)
+    return _forgetting(_deleting(rpc.TxnRequest(compare=[has_failed]), [keys.value] if deletes_value else []), keys)
 
 
 def clean_up(keys: JobKeys) -> rpc.TxnRequest:
     """Return the transaction that deletes the other keys of a job whose value is gone."""
-    return _deleting(rpc.TxnRequest(compare=[changed_at(keys.value, 0)]), (keys.claim, keys.kind, keys.record))
+    return _forgetting(rpc.TxnRequest(compare=[changed_at(keys.value, 0)]), keys)
+
+
+def _forgetting(request: rpc.TxnRequest, keys: JobKeys) -> rpc.TxnRequest:
+    """Add the deletion of all keys beside the value."""
+    _deleting(request, (*keys.claims, keys.kind, keys.record))
+    request.success[-1].request_delete_range.range_end = keys.death + b"\0"
+    return request
 
 
 def _deleting(request: rpc.TxnRequest, keys: Iterable[bytes]) -> rpc.TxnRequest:

@@ -8,7 +8,6 @@ from actcd.client.conditions import Condition
 from actcd.client.errors import LeaseLost
 from actcd.client.items import decode, name_of
 from actcd.client.queues.entries import State
-from actcd.client.recipes import changed_at
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -82,7 +81,7 @@ class Job:
     @property
     def held(self) -> Condition:
         """The condition, for transactions, that this attempt is not over, and no other consumer has taken the job."""
-        return Condition(changed_at(self._entry.keys.record, self.revision))
+        return Condition(*self._entry.unchanged)
 
     @property
     def lost(self) -> bool:

@@ -3,9 +3,11 @@
 A job's value is written once, and stays at its key until the job is done.  It is given out unless it has a *claim*:
 
     NAME/ID              the value, as in Go's recipe
-    NAME/ID.held/NUMBER  the claim, which is empty
+    NAME/ID.held/NUMBER  the claim of a held job, which is empty
+    NAME/ID.idle/NUMBER  that of a paused or failed one
     NAME/~claims/ID      the kind of the claim.  Here claims can be counted, which lets a search skip them
     NAME/~attempts/ID    the record of the attempts, which outlasts the claim
+    NAME/~attempts/ID+   shows that the job was paused after the death of its holder
 
 Both keys of a claim have one lease.  That is the consumer's while the job is held, and one that nobody renews while it
 is paused.  So a consumer's death and the end of a pause are the same event, and no client's clock matters.  Only the
@@ -27,7 +29,8 @@ if TYPE_CHECKING:
 FIRST: Final = b"0"
 END: Final = b":"
 """All ids begin with a digit, so they are within these bounds."""
-_HELD: Final = b".held/"
+DEATH: Final = b"+"
+_CLAIMS: Final = (b".held/", b".idle/")
 _TIME: Final = re.compile(rb"\d{19}")
 """The id in a plain queue: the nanoseconds since 1970."""
 _RANK: Final = re.compile(rb"\d{5}/\d{16}")
@@ -45,12 +48,18 @@ class JobKeys(NamedTuple):
     record: bytes
 
     @property
-    def claim(self) -> bytes:
-        """The key that comes right after the value.
+    def claims(self) -> tuple[bytes, bytes]:
+        """The claims of a held job and of an idle one.
 
-        It ends with the same number, because Go's producers count on from the last key of any form.
+        They end with the value's number, because Go's producers count on from the last key of any form.
         """
-        return self.value + _HELD + self.value.rpartition(b"/")[2]
+        number = self.value.rpartition(b"/")[2]
+        return self.value + _CLAIMS[0] + number, self.value + _CLAIMS[1] + number
+
+    @property
+    def death(self) -> bytes:
+        """The key that a consumer puts when it finds the holder dead.  The record stays, for a holder that is not."""
+        return self.record + DEATH
 
 
 class Layout(NamedTuple):
@@ -80,8 +89,8 @@ class Layout(NamedTuple):
 
     def id_of_claim(self, key: bytes) -> bytes | None:
         """Return the id of the job whose claim has *key*; None for any other key."""
-        job_id = self.id_of(key.rpartition(_HELD)[0])
-        return job_id if job_id is not None and self.keys(job_id).claim == key else None
+        job_id = self.id_of(key[: len(self.prefix) + self.id_bytes])
+        return job_id if job_id is not None and key in self.keys(job_id).claims else None
 
     def keys_of(self, key: Text) -> JobKeys:
         """Return the keys of the job whose value has *key*; raises ValueError."""

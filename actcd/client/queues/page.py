@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from actcd.client.queues.entries import Entry, State
+from actcd.client.queues.layout import DEATH
 from actcd.proto import rpc_pb2 as rpc
 
 if TYPE_CHECKING:
@@ -66,10 +67,11 @@ class Page:
                 state = State.HELD if self._claims[job_id].key in leased else State.WAITING
             if state is State.WAITING or not only_waiting:
                 record = self._records.get(job_id)
-                record_revision = 0 if record is None else record.mod_revision
+                record_revision = self._revision_of(job_id)
                 rank = (layout.age(max(value.mod_revision, record_revision)), job_id)
                 stored = record.value if record is not None and self._is_of_value(job_id, record) else b""
-                yield Entry(rank, layout.keys(job_id), state, value.mod_revision, record_revision, stored)
+                is_noted = record is not None and self._revision_of(job_id + DEATH) >= record_revision
+                yield Entry(rank, layout.keys(job_id), state, value.mod_revision, record_revision, stored, is_noted)
 
     def leftovers(self) -> list[bytes]:
         """Return the ids of the jobs whose value another program has deleted."""
@@ -86,6 +88,9 @@ class Page:
         if kind is None or kind.mod_revision != claim.mod_revision:
             return None
         return _STATES.get(kind.value, State.HELD) if kind.lease else State.WAITING
+
+    def _revision_of(self, name: bytes) -> int:
+        return self._records[name].mod_revision if name in self._records else 0
 
     def _is_of_value(self, job_id: bytes, kv: KeyValue) -> bool:
         """Whether *kv* belongs to the present value, and not to an earlier one with the same id."""

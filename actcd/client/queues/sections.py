@@ -38,6 +38,8 @@ ENDS_MAX: Final = 16
 """Number of priorities up to which their ends are counted separately."""
 KEPT_S: Final = 300.0
 """Seconds after which all is read again, because a deletion by another program can hide a job in a balance."""
+KEPT_S_PER_KEY: Final = 0.005
+"""A client that finds no job does so sooner, and spends about a hundredth of its time on it."""
 
 
 class Sections:
@@ -46,6 +48,8 @@ class Sections:
     def __init__(self, layout: Layout, now_s: float) -> None:
         self.layout = layout
         self.ends_s = now_s + KEPT_S
+        self._began_s = now_s
+        self._rests_on_counts = False
         self._reach = 2 * SECTION_KEYS
         """The limit of the next read of an unknown section."""
         self._starts = [FIRST]
@@ -72,6 +76,13 @@ class Sections:
         """Return a rank before which no job in *stretch* comes."""
         span = self._span(stretch)
         return min(*self._oldest[span], self.layout.age(min(self._seen[span]))), stretch[0]
+
+    @property
+    def doubted_s(self) -> float:
+        """The time from which a search that finds no job has to read all again."""
+        return (
+            min(self._began_s + KEPT_S_PER_KEY * sum(self._sizes), self.ends_s) if self._rests_on_counts else math.inf
+        )
 
     @property
     def revision(self) -> int:
@@ -158,7 +169,7 @@ class Sections:
         for part, size, claims_count in zip(parts, counts[::2], counts[1::2], strict=True):
             span = self._span(part)
             if size - 2 * claims_count == sum(self._surpluses[span]):
-                length = span.stop - span.start
+                self._rests_on_counts, length = True, span.stop - span.start
                 self._oldest[span] = [math.inf] * length
                 self._seen[span] = [answer.header.revision] * length
                 self._seen_s[span] = [now_s] * length

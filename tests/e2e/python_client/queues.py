@@ -20,8 +20,8 @@ def is_read(request):
     return all(each.HasField("request_range") for each in request.success)
 
 
-def claim(job):
-    return f"{job.key}.held/{job.key.rpartition('/')[2]}"
+def claim(job, kind="held"):
+    return f"{job.key}.{kind}/{job.key.rpartition('/')[2]}"
 
 
 def lease_of(client, job):
@@ -36,7 +36,7 @@ def counts(queue):
 def end_pause(client, queue):
     """End the pause of the only paused job, and return its seconds."""
     (job,) = queue.status().paused
-    lease = lease_of(client, job)
+    lease = client.get(claim(job, "idle")).lease
     ttl_s = client.lease_info(lease).ttl
     client.revoke_lease(lease)
     return ttl_s

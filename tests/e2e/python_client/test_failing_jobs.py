@@ -102,6 +102,17 @@ def test_deaths_count_and_lead_to_pauses_and_to_the_failed_ones(other, make_queu
     assert [job[1:] for job in queue.status().failed] == [(3, "", "LeaseLost")]
 
 
+@pytest.mark.parametrize(("attempts", "noted"), [(2, (0, 0, 0, 1)), (None, (0, 1, 0, 0))])
+def test_a_holder_that_was_taken_for_dead_still_finishes_its_job(other, make_queue, monkeypatch, attempts, noted):
+    monkeypatch.setattr("actcd.client.queues.entries.PAUSE_S", TTL_S)
+    queue = make_queue(other)
+    queue.put("a"), fail(queue)
+    with queue.take(ttl=TTL_S) as job:
+        other.revoke_lease(lease_of(other, job))
+        assert (finish(queue, attempts=attempts), counts(queue)) == (None, noted)
+    assert other.count(prefix="q") == 0
+
+
 def test_the_status_has_each_job_once(client, queue, monkeypatch):
     monkeypatch.setattr("actcd.client.queues.entries.PAUSE_S", TTL_S)
     for form in ("aio", "blocking"):

@@ -56,7 +56,7 @@ def test_a_failed_value_comes_after_those_that_were_waiting(other):
 
 
 @pytest.fixture
-def overtake(other, make_queue, monkeypatch):
+def overtake(other, member, make_queue, monkeypatch):
     """Return a function that lets a rival hold the first values between the next read of a queue and its write."""
 
     def arrange(count):
@@ -64,7 +64,7 @@ def overtake(other, make_queue, monkeypatch):
             if not is_read(request):
                 monkeypatch.undo()
                 for _ in range(count):
-                    blocks.enter_context(make_queue(other).take(ttl=TTL_S))
+                    blocks.enter_context(make_queue(rival).take(ttl=TTL_S))
                 monkeypatch.setattr(Connections, "txn", recorded)
             return txn(connections, request, **options)
 
@@ -79,8 +79,21 @@ def overtake(other, make_queue, monkeypatch):
         return writes
 
     txn, writes = Connections.txn, []
-    with ExitStack() as blocks:
+    with Client(member.endpoint, timeout=WAIT_S) as rival, ExitStack() as blocks:
         yield arrange
+
+
+def test_the_consumers_of_one_client_try_different_values(other, monkeypatch):
+    def overtaken(connections, request, **options):
+        if not is_read(request):
+            monkeypatch.undo()
+            got.append(queue.get(timeout=0))
+        return txn(connections, request, **options)
+
+    queue, txn, got = other.queue("q"), Connections.txn, []
+    queue.put("a"), queue.put("b")
+    monkeypatch.setattr(Connections, "txn", overtaken)
+    assert (finish(queue), got) == (("a", 1), [b"b"])
 
 
 def test_an_overtaken_get_removes_the_first_free_value_with_one_more_write(other, make_queue, overtake):

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from actcd import Client
-from actcd.client import Delete, Put
+from actcd.client import Delete, Key, Put
 from actcd.client.blocking.connections import Connections
 from actcd.client.drivers.blocking import now
 from actcd.client.methods import RANGE
@@ -106,13 +106,13 @@ def block(client, kind, numbers):
     layout, lease = getattr(client, kind)("q")._layout, client.grant_lease(TTL_S)
     keys = [layout.keys_of(KINDS[kind].format(number)) for number in numbers]
     for some in batched(keys, 40, strict=False):
-        puts = [(Put(each.value, 0), Put(each.claim, "", lease), Put(each.kind, "paused", lease)) for each in some]
+        puts = [(Put(each.value, 0), Put(each.claims[1], "", lease), Put(each.kind, "paused", lease)) for each in some]
         client.txn(then=chain(*puts))
     return keys
 
 
 def free(client, keys):
-    client.txn(then=[Delete(keys.claim), Delete(keys.kind)])
+    client.txn(then=[Delete(keys.claims[1]), Delete(keys.kind)])
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -149,7 +149,7 @@ def test_a_waiting_consumer_learns_of_the_end_of_a_pause_from_its_watch(other, v
     monkeypatch.setattr(sections, "QUIET_KEYS_MIN", 10)
     keys, queue = block(other, kind, range(40)), getattr(other, kind)("q")
     assert finish(queue) is None
-    other.txn(then=[Delete(each) for at in (10, 30) for each in (keys[at].claim, keys[at].kind)])
+    other.txn(then=[Delete(each) for at in (10, 30) for each in (keys[at].claims[1], keys[at].kind)])
     visits.clear()
     assert [finish(queue, WAIT_S) for _ in range(2)] == [("0", 1)] * 2
     assert max(visits) < 10
@@ -161,8 +161,17 @@ def test_a_job_that_a_deletion_by_hand_has_hidden_is_found_in_the_end(other, clo
     other.delete(keys[1].value)
     free(other, keys[2])
     assert finish(queue) is None
-    clock[0] += sections.KEPT_S
+    clock[0] += 80 * sections.KEPT_S_PER_KEY
     assert finish(queue) == ("0", 1)
+
+
+def test_a_waiting_consumer_finds_a_job_that_another_queue_below_its_name_has_hidden(other, monkeypatch):
+    monkeypatch.setattr(sections, "SECTION_KEYS", 16)
+    queue, inner = other.queue("q"), other.queue("q/2")
+    other.txn(when=[Key("absent").is_missing], then=[inner.addition(number) for number in range(120)])
+    assert finish(queue) is None
+    inner.get(), queue.put("a")
+    assert finish(queue, WAIT_S) == ("a", 1)
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -67,5 +67,8 @@ def test_each_release_skips_the_jobs_of_the_other_and_takes_them_over(tmp_path, 
         with pytest.raises(LeaseLost), queue.take(ttl=TTL_S) as job:  # noqa: PT012
             assert old("end()") == "lost"
             client.revoke_lease(lease_of(client, job))
-            assert old("take()") == "d"
+            assert (old("take()"), bool(client.txn(when=[job.held]))) == ("d", False)
         assert (old("end()"), finish(queue), client.count(prefix="q")) == (None, None, 0)
+
+        queue.put("e"), fail(queue, attempts=1)
+        assert (old("take()"), old("end()"), finish(queue), client.count(prefix="q")) == ("e", None, None, 0)
