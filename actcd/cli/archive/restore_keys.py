@@ -26,7 +26,7 @@ from actcd.cli.command import Command
 from actcd.cli.keys.applying import Result, failure_line, remedies, write_all
 from actcd.cli.keys.plan import plan_restore
 from actcd.cli.keys.present import read_prefix
-from actcd.cli.keys.showing import key_text, keys_text, planned_line, value_text
+from actcd.cli.keys.showing import SHOW_VALUES, key_text, keys_text, planned_line, shows_values, value_text
 from actcd.cli.option import switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.items import encode
@@ -70,7 +70,7 @@ def _restore_keys(given: Invocation) -> None:
         present = read_prefix(client, encode(given[_PREFIX]), ignore_progress).keys
         found = plan_restore(archived, present, leases, overwrite=given[_OVERWRITE])
         put_line(f"{len(archived)} keys at {described(point)}, of which {found.same_count} are the same now")
-        _show(found)
+        _show(found, with_values=shows_values(given))
         if not found.changes:
             put_line("there is nothing to write")
         elif given[YES]:
@@ -88,12 +88,13 @@ def _check_owner(archive: Archive, cluster_id: int) -> None:
         )
 
 
-def _show(found: Plan) -> None:
+def _show(found: Plan, *, with_values: bool) -> None:
     for change in found.changes:
-        put_line(planned_line(change))
+        put_line(planned_line(change, with_values=with_values))
     for change in found.withheld:
         assert change.present is not None
-        put_line(f"  {key_text(change.key)} has another value now: {value_text(change.present.value)}")
+        value = f": {value_text(change.present.value)}" if with_values else ""
+        put_line(f"  {key_text(change.key)} has another value now{value}")
     for key in found.expired:
         put_line(f"  {key_text(key)} belonged to a lease that has ended")
     if found.withheld:
@@ -122,7 +123,7 @@ RESTORE_KEYS = Command(
     "runs. If a schema or another guard refuses keys, it writes the others, lists those, and fails.",
     _restore_keys,
     (URL,),
-    (_PREFIX, AT, REVISION, BEFORE_DELETE, _OVERWRITE, _DETACH, _OTHER_CLUSTER, YES, TIMELINE, IDENTITY),
+    (_PREFIX, AT, REVISION, BEFORE_DELETE, _OVERWRITE, _DETACH, _OTHER_CLUSTER, YES, SHOW_VALUES, TIMELINE, IDENTITY),
     examples=(
         'actcd archive restore-keys s3://backup/etcd --prefix /registry/configmaps/ --at "10 minutes ago"',
         "actcd archive restore-keys s3://backup/etcd --prefix /config/ --revision 1234 --overwrite --yes",

@@ -17,7 +17,7 @@ from actcd.cli.keys.file_reader import BadKeyFile, place, read_key_file
 from actcd.cli.keys.plan import batches, plan_import
 from actcd.cli.keys.prefix_slips import move_slip, prune_slip
 from actcd.cli.keys.present import read_keys, read_prefix
-from actcd.cli.keys.showing import key_text, keys_text, planned_line
+from actcd.cli.keys.showing import SHOW_VALUES, key_text, keys_text, planned_line, shows_values
 from actcd.cli.option import switch, text_option
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.output import ProgressLine, put_warnings
@@ -66,7 +66,7 @@ def _import(given: Invocation) -> None:
             raise CommandError(f"the file has no keys, so {_UNCHANGED}. {advice}", EXIT_INVALID_INPUT)
         deleted = (each.key for each in found.changes if each.value is None)
         _refuse_slip(given, prune_slip(wanted, deleted, prefix, there))
-        _show(found)
+        _show(found, with_values=shows_values(given))
         if found.changes:
             _apply(given, client, found.changes)
 
@@ -119,11 +119,11 @@ def _wanted(path: str, prefix: bytes, there: bytes) -> dict[bytes, bytes]:
     return {key: entry.value for key, entry in wanted.items()}
 
 
-def _show(found: Plan) -> None:
+def _show(found: Plan, *, with_values: bool) -> None:
     """Print the preview. Raises CommandError if the file cannot be applied in full."""
     changes = found.changes
     if leased := [each for each in found.withheld if each.value is not None]:
-        put_text("\n".join(f"{planned_line(each)} has a lease" for each in leased))
+        put_text("\n".join(f"{planned_line(each, with_values=with_values)} has a lease" for each in leased))
         raise CommandError(
             f"{_UNCHANGED}, because the file has other values for {keys_text(len(leased))} with a lease. Remove such "
             "keys from the file, or add --leased"
@@ -132,7 +132,7 @@ def _show(found: Plan) -> None:
     deleted_count = sum(each.value is None for each in changes)
     changed_count = len(changes) - added_count - deleted_count
     lines = [
-        *map(planned_line, changes),
+        *(planned_line(each, with_values=with_values) for each in changes),
         f"{added_count} to add, {changed_count} to change, {deleted_count} to delete, {found.same_count} unchanged",
     ]
     if found.withheld:
@@ -233,7 +233,7 @@ IMPORT = Command(
     "transaction is atomic. A larger one says so, and is completed by running it again.",
     _import,
     (Word("FILE", "The file; - is standard input", kind=Input.READ_PATH),),
-    (_PREFIX, _DEST_PREFIX, _NO_DEST_PREFIX, _PRUNE, _EXACT, _LEASED, _YES, _DRY_RUN),
+    (_PREFIX, _DEST_PREFIX, _NO_DEST_PREFIX, _PRUNE, _EXACT, _LEASED, _YES, _DRY_RUN, SHOW_VALUES),
     examples=(
         "actcd import config.yaml",
         "actcd import config.yaml --prefix /config/ --prune --yes",

@@ -6,14 +6,19 @@ pretend to be another line.
 
 from __future__ import annotations
 
+import sys
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.quoting import quote
+from actcd.cli.option import switch
 from actcd.client.items import decode, encode
 
 if TYPE_CHECKING:
+    from actcd.cli.command import Invocation
     from actcd.cli.keys.plan import Change
     from actcd.client.items import Text
+
+SHOW_VALUES: Final = switch("show-values", "Print the values beside the keys")._replace(shown_default="on a terminal")
 
 _VALUE_LENGTH_MAX: Final = 100
 _CONTEXT_BYTES: Final = 30
@@ -45,7 +50,14 @@ def values_line(key: Text, before: bytes | None, after: bytes | None) -> str:
     return f"~ {key_text(key)} {value_text(before, start)} -> {value_text(after, start)}"
 
 
-def planned_line(change: Change) -> str:
+def shows_values(given: Invocation) -> bool:
+    """Whether a preview has values. Without a terminal it may go to a log, where secrets must not appear."""
+    return given[SHOW_VALUES] if SHOW_VALUES in given else sys.stdout.isatty()
+
+
+def planned_line(change: Change, *, with_values: bool) -> str:
+    if not with_values:
+        return f"{'+' if change.present is None else '-' if change.value is None else '~'} {key_text(change.key)}"
     return values_line(change.key, None if change.present is None else change.present.value, change.value)
 
 

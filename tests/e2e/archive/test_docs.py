@@ -60,7 +60,7 @@ def test_the_page(make_server, tmp_path, monkeypatch, capsys):
         recorder.wait(20.0)
     restored, undeleted, written, past, shown, difference = list(printed.values())[1:]
     assert f"revision {kept}" in restored
-    assert '+ /config/color "blue"' in undeleted
+    assert "+ /config/color\n" in undeleted
     assert "wrote 1 keys" in written
     assert "DELETE" in past
     assert shown == "/config/color\nblue\n"

@@ -48,7 +48,8 @@ def test_keys_are_written_back(
         etcd.put("/app/changed", "new")
         etcd.put("/app/same", "same")
         etcd.put("/app/000", "put again")
-        shown = run("--revision=4").out
+        assert '"' not in run("--revision=4").out, "without a terminal, no value is printed"
+        shown = run("--revision=4", "--show-values").out
         assert "153 keys at revision 4" in shown
         assert "1 are the same now" in shown
         assert '+ /app/001 "old"' in shown

@@ -497,9 +497,9 @@ ARCHIVES = [
     ),
     *_chosen_state("archive restore-keys --prefix=k --other-cluster"),
     Row(
-        "archive restore-keys {archive} --revision=3 --prefix=k --other-cluster --overwrite",
-        pattern="~ k/a",
-        needs=["--other-cluster", "--overwrite"],
+        "archive restore-keys {archive} --revision=3 --prefix=k --other-cluster --overwrite --show-values",
+        pattern='~ k/a "',
+        needs=["--other-cluster", "--overwrite", "--show-values"],
         wrong_values={"--prefix": "l"},
     ),
     Row(

@@ -60,6 +60,7 @@ WITHOUT_ROW = {
     "e2e/commands/test_import.py": (
         "export --write-out --rev --leased",
         "import --prefix --dest-prefix --no-dest-prefix --prune --exact-prefixes --leased --yes --dry-run",
+        "import --show-values",
     ),
     "e2e/commands/test_usage.py": ("ls --long --separator --rev",),
     "e2e/commands/test_lasting.py": ("lock --stop-on-loss",),

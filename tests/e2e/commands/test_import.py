@@ -69,7 +69,7 @@ def test_an_export_is_imported_below_another_prefix(node, form):
     assert notes == f"exported 4 keys of revision {revision + 5}\n"
     line = "import - --prefix=/a/ --dest-prefix=/b/"
     before = node.revision
-    preview, _ = run(node, f"{line} --prune --dry-run --yes", text)
+    preview, _ = run(node, f"{line} --prune --dry-run --yes --show-values", text)
     assert preview.splitlines()[:2] == ['+ /b/empty ""', '~ /b/text "old" -> "a\\n b\\n"']
     assert preview.splitlines()[3:] == ['- /b/surplus ""', "2 to add, 1 to change, 1 to delete, 1 unchanged"]
     assert preview.replace("\n", "").isprintable()
@@ -83,6 +83,12 @@ def test_an_export_is_imported_below_another_prefix(node, form):
     assert "surplus" in run(node, f"export /b/ --rev={before}")[0]
 
 
+def test_without_a_terminal_the_preview_has_only_keys(node):
+    node.put({"/a/changed": "former", "/a/surplus": "pruned"})
+    output, _ = run(node, "import - --prefix=/a/ --prune --yes", "/a/changed: newer\n/a/new: added\n")
+    assert output.splitlines()[:3] == ["~ /a/changed", "+ /a/new", "- /a/surplus"]
+
+
 def test_keys_with_a_lease_are_touched_only_on_request(node):
     node.put({"/a/key": "v"})
     with node.client.lease(600) as lease:
@@ -94,7 +100,7 @@ def test_keys_with_a_lease_are_touched_only_on_request(node):
         before, line = node.revision, "import - --prefix=/a/ --prune --yes"
         assert "keeping 2 keys with a lease" in run(node, line, text)[0]
         other = "/a/key: new\n/a/service: new\n"
-        assert '~ /a/service "held" -> "new" has a lease' in run(node, line, other, code=1)[0]
+        assert "~ /a/service has a lease" in run(node, line, other, code=1)[0]
         assert node.revision == before
         run(node, f"{line} --leased", other)
         assert node.dump() == {"/a/key": "new", "/a/service": "new"}
@@ -184,7 +190,7 @@ def test_without_a_terminal_nothing_is_written(node, tmp_path, monkeypatch):
     monkeypatch.setattr(importing, "_TERMINAL", str(tmp_path / "absent"))
     for file, stdin in ((tmp_path / "file", "y\n"), ("-", "a: b\n")):
         preview, error = run(node, f"import {file}", stdin, code=1)
-        assert ('+ a "b"' in preview, "no terminal" in error, node.dump()) == (True, True, {})
+        assert ("+ a\n" in preview, "no terminal" in error, node.dump()) == (True, True, {})
 
 
 @pytest.mark.parametrize("key", ["/a/000", "/a/001", "/a/surplus"], ids=["changed", "added", "deleted"])

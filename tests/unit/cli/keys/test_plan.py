@@ -2,8 +2,9 @@
 
 import pytest
 
+from actcd.cli.command import Invocation
 from actcd.cli.keys.plan import OPERATIONS_MAX, TXN_BYTES_MAX, Change, batches, plan_import, plan_restore, transaction
-from actcd.cli.keys.showing import values_line
+from actcd.cli.keys.showing import shows_values, values_line
 from actcd.client.items import Item
 from actcd.proto.kv_pb2 import KeyValue
 
@@ -59,3 +60,10 @@ def test_the_size_of_a_change_is_not_underestimated():
 )
 def test_a_line_shows_where_values_differ(before, after, line):
     assert values_line(b"k", before, after) == line
+
+
+@pytest.mark.parametrize("is_terminal", [False, True])
+def test_a_preview_has_values_on_a_terminal_unless_the_flag_decides(monkeypatch, is_terminal):
+    monkeypatch.setattr("sys.stdout.isatty", lambda: is_terminal)
+    assert shows_values(Invocation((), {})) == is_terminal
+    assert shows_values(Invocation((), {"show-values": not is_terminal})) != is_terminal
