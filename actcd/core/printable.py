@@ -2,16 +2,29 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from actcd.core.secret import shown_beginning, shown_part
 
 LOGGED_KEY_BYTES_MAX: Final = 256
+_CONTROLS: Final = r"(?!\r\n)[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\udc80-\udcff]"
+"""Characters that a terminal acts on, other than tabs and line ends, and bytes that are not UTF-8."""
 
 
 def printable(text: str) -> str:
     """Return *text* in one line, with escapes for control characters, invisible ones, and bytes that are not UTF-8."""
     return text if text.isprintable() else "".join([each if each.isprintable() else _escape(each) for each in text])
+
+
+def printable_lines(text: str) -> str:
+    """Like printable(), but tabs and line ends stay."""
+    return re.sub(r"[^\t\n]+", lambda found: printable(found[0]), text)
+
+
+def without_controls(data: bytes) -> str:
+    """Return a key or value that cannot control a terminal. The spaces and joiners of other scripts stay."""
+    return re.sub(_CONTROLS, lambda found: _escape(found[0]), data.decode(errors="surrogateescape"))
 
 
 def printable_key(key: bytes) -> str:

@@ -20,6 +20,7 @@ from actcd.archive.timelines.retention import Policy
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, EXIT_INTERRUPTED, CommandError
 from actcd.cli.command import Word
 from actcd.cli.option import Option, number_option, switch
+from actcd.cli.tools.output import put_message
 from actcd.config.errors import BadValue
 from actcd.files.errors import error_text
 from actcd.inputs.kinds import Input
@@ -137,7 +138,7 @@ def opened(url: str, given: Invocation) -> Archive:
 
 
 def print_note(text: str) -> None:
-    sys.stderr.write(f"note: {text}\n")
+    put_message(f"note: {text}")
 
 
 def described(point: Point) -> str:

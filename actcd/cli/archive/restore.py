@@ -30,7 +30,7 @@ from actcd.cli.command import Command
 from actcd.cli.data.new_directory import RestoreError
 from actcd.cli.data.restore import restore
 from actcd.cli.option import switch
-from actcd.cli.tools.output import ProgressLine, put_line
+from actcd.cli.tools.output import ProgressLine, put_line, put_message
 from actcd.cli.tools.restoring import (
     BUMP,
     BUMP_FLAGS,
@@ -139,7 +139,7 @@ def chosen_state(
     plan = prepare(archive, point, folder, progress, accepts_old_users=given[OLD_USERS], accepts_corrupt=given[CORRUPT])
     progress.clear()
     for warning in plan.warnings:
-        sys.stderr.write(f"warning: {warning}\n")
+        put_message(f"warning: {warning}")
     return plan
 
 

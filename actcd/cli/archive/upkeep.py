@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 import tempfile
 import time
 from pathlib import Path
@@ -32,7 +31,7 @@ from actcd.cli.archive.common import (
 from actcd.cli.client.errors import CallError, CommandError
 from actcd.cli.client.options import DISCOVERY_SRV, ENDPOINTS, GLOBAL, client_of
 from actcd.cli.command import Command
-from actcd.cli.tools.output import ProgressLine, put_line
+from actcd.cli.tools.output import ProgressLine, put_line, put_message
 from actcd.client.methods import METHODS
 from actcd.core.mvcc.upkeep.compaction import NEVER
 from actcd.core.sizes import human_size
@@ -56,7 +55,7 @@ def _prune(given: Invocation) -> None:
         lines = lines_of(archive.objects, archive.catalog)
         plan = plan_pruning(archive.objects, lines, now_ms, policy, given[TIMELINE])
         for reason in (*plan.faults, *plan.cold):
-            sys.stderr.write(f"warning: {reason}; nothing is removed in favour of that base\n")
+            put_message(f"warning: {reason}; nothing is removed in favour of that base")
         if plan.now_ms < now_ms:
             print_note(
                 f"ages count from {show_moment(plan.now_ms)}, because nothing was archived for days, or the date is "

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 import time
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -14,7 +13,7 @@ from actcd.cli.client.printing import EndpointHash, EndpointHealth, EndpointStat
 from actcd.cli.command import Command
 from actcd.cli.names import has_etcds_name
 from actcd.cli.option import number_option, switch
-from actcd.cli.tools.output import put_line
+from actcd.cli.tools.output import put_line, put_message
 from actcd.client.blocking.admin import Admin
 from actcd.client.methods import METHODS, Method
 from actcd.config.durations import format_duration
@@ -78,7 +77,7 @@ def _ask_each(
             with client:
                 found.append(kind(endpoint, client.call(method, request)))
         except CallError as error:
-            sys.stderr.write(f"Failed to get the {what} of endpoint {endpoint} ({error})\n")
+            put_message(f"Failed to get the {what} of endpoint {endpoint} ({error})")
             failed = True
     if found:
         print_response(found, options)
@@ -100,7 +99,7 @@ def _health(given: Invocation) -> None:
     sick = [each for each in found if each.error]
     if options.how == "simple":
         for each in sick:
-            sys.stderr.write(f"{each.endpoint} is unhealthy: failed to commit proposal: {each.error}\n")
+            put_message(f"{each.endpoint} is unhealthy: failed to commit proposal: {each.error}")
     if sick:
         raise CommandError("unhealthy cluster")
 
@@ -134,7 +133,7 @@ def _defragment(given: Invocation) -> None:
                 client.administer(partial(Admin.defragment, timeout=client.settings.timeout_s))
         except CallError as error:
             took = format_duration(time.monotonic() - began_s)
-            sys.stderr.write(f"Failed to defragment {member}. took {took}. ({error})\n")
+            put_message(f"Failed to defragment {member}. took {took}. ({error})")
             failed = True
         else:
             put_line(f"Finished defragmenting {member}. took {format_duration(time.monotonic() - began_s)}")

@@ -5,6 +5,8 @@ from __future__ import annotations
 import sys
 from typing import Final
 
+from actcd.cli.tools.output import put_message
+
 EXIT_FAILED: Final = 1
 EXIT_BAD_CONNECTION: Final = 2
 EXIT_INVALID_INPUT: Final = 3
@@ -38,5 +40,5 @@ class CallError(CommandError):
 
 def report(text: str) -> None:
     """Write a line to standard error, while the command goes on."""
-    sys.stderr.write(f"{text}\n")
+    put_message(text)
     sys.stderr.flush()

@@ -5,7 +5,6 @@ Keys and values are bytes, so the output is written as bytes, too.
 
 from __future__ import annotations
 
-import re
 import sys
 from binascii import b2a_base64, hexlify
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
@@ -14,8 +13,9 @@ from google.protobuf.message import Message
 
 from actcd.cli.client.errors import EXIT_BAD_FEATURE, CommandError
 from actcd.cli.client.quoting import quote
+from actcd.cli.names import has_etcds_name
 from actcd.cli.tools.output import table
-from actcd.core.printable import printable
+from actcd.core.printable import printable_lines, without_controls
 from actcd.core.sizes import human_size
 from actcd.proto import rpc_pb2
 from actcd.proto.kv_pb2 import KeyValue
@@ -84,17 +84,19 @@ def print_response(answer: Response, options: PrintOptions) -> None:
     out, end = sys.stdout.buffer, b"" if options.how == "protobuf" else b"\n"
     encode = _for_terminal if out.isatty() else _for_programs
     for line in lines:
-        out.write((encode(line) if isinstance(line, str) else line) + end)
+        out.write(encode(line) + end)
     out.flush()
 
 
-def _for_programs(text: str) -> bytes:
-    return text.encode(errors="surrogateescape")
+def _for_programs(line: Line) -> bytes:
+    return line.encode(errors="surrogateescape") if isinstance(line, str) else line
 
 
-def _for_terminal(text: str) -> bytes:
-    """Escape control characters: other users have chosen the names in *text*.  Keys and values stay as they are."""
-    return re.sub(r"[^\t\n]+", lambda found: printable(found[0]), text).encode()
+def _for_terminal(line: Line) -> bytes:
+    """Escape control characters: other users have chosen the names, keys and values in *line*."""
+    if isinstance(line, str):
+        return printable_lines(line).encode()
+    return line if has_etcds_name() else without_controls(line).encode()
 
 
 def _simple(answer: Response, options: PrintOptions) -> Iterator[Line]:

@@ -14,7 +14,7 @@ from actcd.cli.cluster.showing import failing_extensions, status_json, status_te
 from actcd.cli.command import BadArguments, Command
 from actcd.cli.option import duration_option, text_option, write_out
 from actcd.cli.tools.offline import NotUsable
-from actcd.cli.tools.output import put_line, put_warnings
+from actcd.cli.tools.output import put_line, put_message, put_warnings
 from actcd.core.printable import printable
 from actcd.core.seats.status import why_not_stop
 from actcd.core.seats.survey import names
@@ -69,7 +69,7 @@ def _wait(given: Invocation) -> None:
             raise NotUsable(f"timed out: {reason}")
         if reason != shown:
             shown = reason
-            sys.stderr.write(f"{f'{name} is needed' if name else 'The cluster is not complete'}: {reason}.\n")
+            put_message(f"{f'{name} is needed' if name else 'The cluster is not complete'}: {reason}.")
         try:
             config = config_of(given)  # the list may change meanwhile
         except BadArguments:

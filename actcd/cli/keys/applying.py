@@ -103,4 +103,4 @@ def failure_line(attempt: Attempt) -> str:
     key = key_text(attempt.changes[0].key)
     if attempt.result is Result.CHANGED_MEANWHILE:
         return f"left alone, because it was changed meanwhile: {key}"
-    return f"left out {key}: {attempt.reason}"
+    return f"left out {key}: {printable(attempt.reason)}"

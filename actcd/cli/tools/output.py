@@ -9,6 +9,7 @@ import sys
 import time
 from typing import TYPE_CHECKING, Protocol, Self
 
+from actcd.core.printable import printable_lines
 from actcd.core.sizes import human_size
 
 if TYPE_CHECKING:
@@ -111,12 +112,22 @@ def table(names: Sequence[str], rows: Sequence[Sequence[str]], left: Sequence[in
     return "\n".join((line, head, line, *body, line))
 
 
+def shown_on(stream: Terminal, text: str) -> str:
+    """Return *text* with escapes if *stream* is a terminal, because it may quote keys, values and names of others."""
+    return printable_lines(text) if stream.isatty() else text
+
+
 def put_line(text: str) -> None:
     """Print *text* and a newline."""
-    sys.stdout.write(f"{text}\n")
+    sys.stdout.write(f"{shown_on(sys.stdout, text)}\n")
+
+
+def put_message(text: str) -> None:
+    """Print *text* and a newline on standard error."""
+    sys.stderr.write(f"{shown_on(sys.stderr, text)}\n")
 
 
 def put_warnings(*texts: str) -> None:
     """Print each of *texts* as a warning on standard error."""
     for text in texts:
-        sys.stderr.write(f"Warning: {text}\n")
+        put_message(f"Warning: {text}")

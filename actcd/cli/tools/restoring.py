@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -11,7 +10,7 @@ from actcd.cli.data.restore import RestoreOptions
 from actcd.cli.data.store_size import put_size
 from actcd.cli.names import has_etcds_name
 from actcd.cli.option import number_option, switch, text_option
-from actcd.cli.tools.output import put_line
+from actcd.cli.tools.output import put_line, put_message
 from actcd.config.errors import BadValue
 from actcd.config.urls import parse_initial_cluster, parse_urls
 from actcd.inputs.kinds import Input
@@ -95,4 +94,4 @@ def put_restored(source: str, options: RestoreOptions, restored: Restored) -> No
     )
     put_size(restored.size)
     for note in restored.notes:
-        sys.stderr.write(f"note: {note}\n")
+        put_message(f"note: {note}")
