@@ -87,6 +87,15 @@ def test_an_archive_refuses_empty_keys_and_a_retention_that_is_no_number(given, 
         assert copy_of(read_options(ArchiveOptions, {"to": "/archive", **given})).encrypt_to == ()
 
 
+def test_a_webhook_reports_all_keys_only_with_their_option(tmp_path):
+    (tmp_path / "secret").write_text("whsec_" + "A" * 32)
+    given = {"url": "http://a/", "secret-file": f"{tmp_path}/secret"}
+    assert read_options(WebhookOptions, {**given, "all-keys": True}).prefix == ""
+    for keys in ({}, {"prefix": ""}, {"prefix": "/a/", "all-keys": True}):
+        with pytest.raises(OptionsError, match="all-keys"):
+            read_options(WebhookOptions, given | keys)
+
+
 def test_the_authority_of_a_webhook_needs_tls(tmp_path):
     (tmp_path / "secret").write_text("whsec_" + "A" * 32)
     given = {"prefix": "/a/", "secret-file": f"{tmp_path}/secret", "ca-file": str(Authority(tmp_path / "pki").pem)}

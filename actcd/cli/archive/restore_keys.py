@@ -42,7 +42,8 @@ if TYPE_CHECKING:
     from actcd.cli.command import Invocation
     from actcd.cli.keys.plan import Change, Plan
 
-_PREFIX = text_option("prefix", "Write back the keys that begin with this text", "", "KEY", is_needed=True)
+_PREFIX = text_option("prefix", "Write back the keys that begin with this text", "", "KEY")
+_ALL_KEYS = switch("all-keys", "Write back all keys, instead of a prefix")
 _OVERWRITE = switch("overwrite", "Also replace keys that have another value now")
 _OTHER_CLUSTER = switch("other-cluster", "Accept an archive of another cluster")
 _DETACH = switch("without-lease", "Also write keys whose lease has ended, as permanent keys")
@@ -55,6 +56,10 @@ def _restore_keys(given: Invocation) -> None:
             "--before-delete, --at or --revision is needed: the last archived state has the mistake, too",
             EXIT_BAD_ARGUMENTS,
         )
+    if not (given[_PREFIX] or given[_ALL_KEYS]):  # an empty prefix may be a variable that is not set
+        raise CommandError("--prefix is missing or empty: if all keys are meant, write --all-keys", EXIT_BAD_ARGUMENTS)
+    if _PREFIX in given and given[_ALL_KEYS]:
+        raise CommandError("--all-keys excludes --prefix", EXIT_BAD_ARGUMENTS)
     with reported(), client_of(given) as client:
         archive = opened(url, given)
         header = client.call(METHODS["LeaseLeases"], LeaseLeasesRequest()).header
@@ -123,7 +128,20 @@ RESTORE_KEYS = Command(
     "runs. If a schema or another guard refuses keys, it writes the others, lists those, and fails.",
     _restore_keys,
     (URL,),
-    (_PREFIX, AT, REVISION, BEFORE_DELETE, _OVERWRITE, _DETACH, _OTHER_CLUSTER, YES, SHOW_VALUES, TIMELINE, IDENTITY),
+    (
+        _PREFIX,
+        _ALL_KEYS,
+        AT,
+        REVISION,
+        BEFORE_DELETE,
+        _OVERWRITE,
+        _DETACH,
+        _OTHER_CLUSTER,
+        YES,
+        SHOW_VALUES,
+        TIMELINE,
+        IDENTITY,
+    ),
     examples=(
         'actcd archive restore-keys s3://backup/etcd --prefix /registry/configmaps/ --at "10 minutes ago"',
         "actcd archive restore-keys s3://backup/etcd --prefix /config/ --revision 1234 --overwrite --yes",

@@ -12,7 +12,7 @@ from actcd.cli.client.calls import calling
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.client.options import COMMAND_TIMEOUT, GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
-from actcd.cli.command import Command, Word
+from actcd.cli.command import BadArguments, Command, Word
 from actcd.cli.names import has_etcds_name
 from actcd.cli.option import choice_option, number_option, switch, text_option
 from actcd.cli.tools.output import put_line
@@ -44,6 +44,7 @@ _END: Final = Word("RANGE_END", "All keys from KEY up to before this one", optio
 
 PREFIX = switch("prefix", "All keys that begin with KEY")
 FROM_KEY_ON = switch("from-key", "All keys from KEY on")
+ALL_KEYS = switch("all-keys", "All keys of the store, instead of KEY")
 PREVIOUS = switch("prev-kv", "Also print the previous key and value")
 REVISION = number_option("rev", "The revision to read; the latest if not given")
 
@@ -95,13 +96,19 @@ def key_range(given: Invocation, at: int = 0) -> tuple[bytes, bytes]:
 
 def strict_key_range(given: Invocation, at: int = 0) -> tuple[bytes, bytes]:
     """Like key_range(), for deletions and permissions.  An empty word may be a variable that is not set."""
+    if given[ALL_KEYS]:
+        if len(given.words) > at or given[PREFIX] or given[FROM_KEY_ON]:
+            raise CommandError("--all-keys excludes KEY, --prefix and --from-key", EXIT_BAD_ARGUMENTS)
+        return b"\0", FROM_KEY
+    if not given.words[at:]:
+        raise BadArguments("KEY or --all-keys is needed")
     found = key_range(given, at)
-    if has_etcds_name() or given[FROM_KEY_ON] or all(given.words[at:]):
+    if has_etcds_name() or all(given.words[at:]):
         return found
     if given.word(at):
         reason = "the end of the range is empty: leave it out for one key, or write --from-key for all later keys"
     else:
-        reason = f'the {"prefix" if given[PREFIX] else "key"} is empty: if all keys are meant, write --from-key ""'
+        reason = f"the {'prefix' if given[PREFIX] else 'key'} is empty: if all keys are meant, write --all-keys instead"
     raise CommandError(reason, EXIT_BAD_ARGUMENTS)
 
 
@@ -259,8 +266,8 @@ DELETE = Command(
     "del",
     "Delete a key or a range, and print the number of deleted keys.",
     _delete,
-    (_KEY, _END),
-    (PREFIX, FROM_KEY_ON, PREVIOUS, _RANGE),
+    (_KEY._replace(optional=True), _END),
+    (PREFIX, FROM_KEY_ON, ALL_KEYS, PREVIOUS, _RANGE),
     examples=("actcd del greeting", "actcd del --prefix users/", "actcd del --range users/a users/n"),
     shared=GLOBAL,
 )

@@ -80,7 +80,7 @@ def test_an_archive_of_another_cluster_is_refused(
     source = Source(Folder(tmp_path), cluster_id=7)
     source.write((b"/wrong", b"x"))
     source.save()
-    command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={server.endpoint}", "--prefix=", "--revision=2"]
+    command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={server.endpoint}", "--all-keys", "--revision=2"]
     assert program.run([*command, "--yes"], LONG_TIMEOUTS) == 1
     assert "is the archive of cluster 7" in capsys.readouterr().err
     with Client(server.endpoint) as etcd:

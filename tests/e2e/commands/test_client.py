@@ -101,7 +101,7 @@ class OurSession(Session):
     def execute(self, words: Sequence[str], stdin: str, tool: str) -> subprocess.CompletedProcess[str]:
         if NOT_OURS.match(" ".join(words)):
             return super().execute(words, stdin, tool)
-        has_empty_prefix = "" in words and "--prefix" in words  # which only etcdctl deletes and grants
+        has_empty_prefix = "" in words and not {"--prefix", "--from-key"}.isdisjoint(words)  # only etcdctl takes these
         with named_etcdctl() if has_empty_prefix else nullcontext():
             return run_client(f"--endpoints={self.server.endpoint}", *words, stdin=stdin, **LONG_TIMEOUTS)
 

@@ -13,9 +13,11 @@ from tests.e2e.harness import LONG_TIMEOUTS
 pytestmark = pytest.mark.e2e
 
 KEYS = {"a": "", "ab": "", "b": ""}
-ALL_KEYS = '--from-key ""'
+ALL_KEYS = "--all-keys"
 SLIPS = [
     ("del '' --prefix", "", ALL_KEYS),
+    ("del '' --from-key", "", ALL_KEYS),
+    ("role grant-permission some read '' --from-key", "", ALL_KEYS),
     ("del a b", "", "all keys from a up to before b: add --range"),
     ("txn", '\ndel "" --prefix\n\n\n', ALL_KEYS),
     ("txn", "\ndel a b\n\n\n", "add --range"),
@@ -75,7 +77,10 @@ def test_a_slip_changes_nothing_except_under_the_name_etcdctl(node, line, stdin,
 @pytest.mark.parametrize(
     ("line", "stdin", "left"),
     [
-        ("del --from-key ''", "", []),
+        ("del --all-keys", "", []),
+        ("del ab --from-key", "", ["a"]),
+        ("txn", "\ndel --all-keys\n\n\n", []),
+        ("get '' --from-key", "", list(KEYS)),
         ("del a b --range", "", ["b"]),
         ("del a --prefix", "", ["b"]),
         ("del a", "", ["ab", "b"]),
@@ -107,3 +112,10 @@ def test_a_grant_replaces_the_permission_for_its_range(node):
     for line in ("read a", "readwrite a --prefix", "read a --prefix", "read a --prefix"):
         assert run(node, f"role grant-permission some {line}").stdout == "Role some updated\n"
     assert node.client.admin.permissions("some") == [Permission("read", "a", ""), Permission("read", "a", "b")]
+
+
+def test_a_permission_for_all_keys_is_the_one_of_etcdctl(node):
+    assert run(node, "role grant-permission some read --all-keys").returncode == 0
+    assert node.client.admin.permissions("some") == node.client.admin.permissions("all")
+    assert run(node, "role revoke-permission all --all-keys").returncode == 0
+    assert node.client.admin.permissions("all") == []

@@ -62,6 +62,12 @@ WITHOUT_ROW = {
         "import --prefix --dest-prefix --no-dest-prefix --prune --exact-prefixes --leased --yes --dry-run",
         "import --show-values",
     ),
+    "e2e/commands/test_explicit_forms.py": (
+        "del --all-keys",
+        "role grant-permission --all-keys",
+        "role revoke-permission --all-keys",
+    ),
+    "e2e/archive/test_keys.py": ("archive restore-keys --all-keys",),
     "e2e/commands/test_usage.py": ("ls --long --separator --rev",),
     "e2e/commands/test_lasting.py": ("lock --stop-on-loss",),
     "e2e/commands/test_mirror.py": ("make-mirror --surplus-keys",),

@@ -107,7 +107,8 @@ def receiving(directory, prefix, host="127.0.0.1"):
         server.accepted, server.refused, server.status = [], [], lambda: 200
         server.headers, server.hangs_up = {}, False
         url = f"http://{host}:{server.server_port}/hook"
-        options = {"prefix": prefix, "url": url, "secret-file": str(directory / "secret")}
+        keys = {"prefix": prefix} if prefix else {"all-keys": True}
+        options = {**keys, "url": url, "secret-file": str(directory / "secret")}
         server.entry = {"actor": "actcd.extensions.webhook:WebhookActor", "options": options}
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         try:

@@ -27,7 +27,7 @@ def test_the_receiver_is_verified(row, encoding, tmp_path):
     made = make(row)
     (tmp_path / "ca.pem").write_text(made.authorities.decode(), encoding)
     (tmp_path / "secret").write_text("whsec_" + "A" * 32, encoding)
-    options = WebhookOptions("/", "https://shop.test/", tmp_path / "secret", tmp_path / "ca.pem")
+    options = WebhookOptions("https://shop.test/", tmp_path / "secret", tmp_path / "ca.pem", prefix="/")
     request, response = ssl.MemoryBIO(), ssl.MemoryBIO()
     client = options.tls.wrap_bio(response, request, server_hostname="shop.test")
     server = showing(made, tmp_path, ssl.PROTOCOL_TLS_SERVER).wrap_bio(request, response, server_side=True)

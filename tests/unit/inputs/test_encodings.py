@@ -39,7 +39,7 @@ def root_password():
 
 
 def webhook_keys():
-    return WebhookOptions("/", "http://localhost/", Path("given")).secrets()
+    return WebhookOptions("http://localhost/", Path("given"), prefix="/").secrets()
 
 
 def variable():
@@ -130,4 +130,4 @@ def test_pem_in_another_encoding_is_refused(tmp_path, encoding):
         private_ca({CA_VARIABLE: "given"}, "s3")
     Path("secret").write_text(f"whsec_{SECRET}")
     with pytest.raises(ValueError, match=r"given.* not UTF-8"):
-        WebhookOptions("/", "https://localhost/", Path("secret"), Path("given"))
+        WebhookOptions("https://localhost/", Path("secret"), Path("given"), prefix="/")
