@@ -95,7 +95,7 @@ work after `actcd`.
 - A flag overrides its variable, where etcdctl fails. Surplus words and negative numbers are refused.
 - On a terminal, `actcd` prints the control characters of keys and values as escapes. A pipe gets the exact bytes.
 - After `actcd`, a command refuses an empty key in `del` or a permission, where `--all-keys` names all keys. It also
-  refuses an empty new password, and `del A B` without `--range`.
+  refuses an empty new password, `del A B` without `--range`, and input after the third part of `txn`.
   A grant replaces the role's permission for its range even where etcd would add a second one.
 - Commands that need no member, such as `version` and `snapshot restore`, accept the global flags and their variables,
   and ignore those that they do not need, as in etcdctl 3.5. The commands `actcd cluster` refuse `--endpoints` and

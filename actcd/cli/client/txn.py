@@ -16,6 +16,7 @@ from actcd.cli.client.options import GLOBAL, client_of, print_options
 from actcd.cli.client.printing import print_response
 from actcd.cli.client.quoting import QuotingError, split, unquote
 from actcd.cli.command import BadArguments, Command
+from actcd.cli.names import has_etcds_name
 from actcd.cli.option import switch
 from actcd.cli.parser import HelpWanted, read
 from actcd.cli.tools.output import put_line
@@ -101,7 +102,7 @@ def _part(title: str, *, interactive: bool, is_last: bool = False) -> Iterator[s
 
 def read_transaction(*, interactive: bool) -> TxnRequest:
     """Return the transaction in standard input.  Raises CommandError."""
-    return TxnRequest(
+    request = TxnRequest(
         compare=[parse_compare(line) for line in _part("compares", interactive=interactive)],
         success=[parse_request(line) for line in _part("success requests (get, put, del)", interactive=interactive)],
         failure=[
@@ -109,6 +110,12 @@ def read_transaction(*, interactive: bool) -> TxnRequest:
             for line in _part("failure requests (get, put, del)", interactive=interactive, is_last=True)
         ],
     )
+    is_typed = interactive or sys.stdin.isatty()  # such an input does not end with the transaction
+    if not (is_typed or has_etcds_name()) and any(map(bytes.strip, read_lines(sys.stdin.buffer, "standard input"))):
+        raise CommandError(
+            "the input goes on after its third part: put exactly one empty line between the parts", EXIT_INVALID_INPUT
+        )
+    return request
 
 
 def _txn(given: Invocation) -> None:

@@ -240,6 +240,20 @@ def test_a_transaction_needs_whole_lines_but_not_its_last_empty_one(monkeypatch,
         assert (len(request.success), len(request.failure)) == counts
 
 
+@pytest.mark.parametrize("how", ["piped", "terminal", "interactive", "etcdctl"])
+@pytest.mark.parametrize("rest", ["\n \n", "\nput b 1\n"])
+def test_a_piped_transaction_is_refused_if_requests_are_left_over(monkeypatch, how, rest) -> None:
+    typed = BytesIO(f'mod("a") > "0"\n\n\nput a 1\n\n{rest}'.encode())
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(buffer=typed, isatty=lambda: how == "terminal"))
+    monkeypatch.setattr(sys, "argv", [how])
+    if how == "piped" and rest.strip():
+        with pytest.raises(CommandError, match="goes on after its third part"):
+            read_transaction(interactive=False)
+    else:
+        assert len(read_transaction(interactive=how == "interactive").failure) == 1
+        assert typed.read().decode() == ("" if how == "piped" else rest)
+
+
 def test_a_start_loads_only_the_client() -> None:
     """Users wait for each start, so it does not import the server, its store, its configuration or other commands."""
     code = "import sys; from actcd.cli.client import connection, program; program.load('put'); print(*sys.modules)"
