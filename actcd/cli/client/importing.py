@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from contextlib import nullcontext, suppress
+from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
 from actcd.cli.client.errors import EXIT_INTERRUPTED, EXIT_INVALID_INPUT, CallError, CommandError
@@ -20,7 +21,7 @@ from actcd.cli.keys.present import read_keys, read_prefix
 from actcd.cli.keys.showing import SHOW_VALUES, key_text, keys_text, planned_line, shows_values
 from actcd.cli.option import switch, text_option
 from actcd.cli.signals import interruptible
-from actcd.cli.tools.output import ProgressLine, put_warnings
+from actcd.cli.tools.output import ProgressLine
 from actcd.client.errors import OutcomeUnknown
 from actcd.core.progress import ignore_progress
 from actcd.inputs.files import DATA_BYTES_MAX, read_bytes, read_rest
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
 
     from actcd.cli.client.connection import CommandClient
     from actcd.cli.command import Invocation
-    from actcd.cli.keys.file_reader import Entry
+    from actcd.cli.keys.file_reader import Entry, KeyFile
     from actcd.cli.keys.plan import Change, Plan
 
 _PREFIX = text_option("prefix", "The prefix of all keys in the file", kind=Input.PREFIX)
@@ -53,7 +54,9 @@ _IF_INTERRUPTED: Final = "If it is interrupted, run it again to complete it."
 
 def _import(given: Invocation) -> None:
     prefix, there = _prefixes(given)
-    wanted = _wanted(given.word(0), prefix, there)
+    name = "standard input" if given.word(0) in _STANDARD_INPUT else given.word(0)
+    file = _read_file(given.word(0), name)
+    wanted = _wanted(file, name, prefix, there)
     _refuse_slip(given, move_slip(wanted, prefix, there))
     with lasting_client_of(given) as client:
         with ProgressLine() as progress:
@@ -66,6 +69,8 @@ def _import(given: Invocation) -> None:
             raise CommandError(f"the file has no keys, so {_UNCHANGED}. {advice}", EXIT_INVALID_INPUT)
         deleted = (each.key for each in found.changes if each.value is None)
         _refuse_slip(given, prune_slip(wanted, deleted, prefix, there))
+        if file.may_be_cut and (given[_YES] or given[_DRY_RUN]):  # otherwise a person checks the preview
+            _refuse_cut(found, name, there + max(file.entries, key=attrgetter("line")).key.removeprefix(prefix))
         _show(found, with_values=shows_values(given))
         if found.changes:
             _apply(given, client, found.changes)
@@ -88,9 +93,16 @@ def _refuse_slip(given: Invocation, slip: str) -> None:
         raise BadArguments(f"{slip} (or add --exact-prefixes, if this result is intended)")
 
 
-def _wanted(path: str, prefix: bytes, there: bytes) -> dict[bytes, bytes]:
-    """Return the keys of the file, moved from *prefix* to *there*, and their values."""
-    name = "standard input" if path in _STANDARD_INPUT else path
+def _refuse_cut(found: Plan, name: str, last_key: bytes) -> None:
+    """Raise CommandError if a cut in the file's last line would store half a value, or delete the keys after it."""
+    if any(each.value is None or each.key == last_key for each in found.changes):
+        raise CommandError(
+            f"{place(name, 0)} ends within a line, so it may be cut off, and {_UNCHANGED}: end its last line",
+            EXIT_INVALID_INPUT,
+        )
+
+
+def _read_file(path: str, name: str) -> KeyFile:
     if path in _STANDARD_INPUT:
         content = read_rest(sys.stdin.buffer, name, DATA_BYTES_MAX)
     else:
@@ -101,6 +113,11 @@ def _wanted(path: str, prefix: bytes, there: bytes) -> dict[bytes, bytes]:
         raise CommandError(str(error), EXIT_INVALID_INPUT) from error
     if file.is_blank:
         raise CommandError(f"{place(name, 0)} is empty", EXIT_INVALID_INPUT)
+    return file
+
+
+def _wanted(file: KeyFile, name: str, prefix: bytes, there: bytes) -> dict[bytes, bytes]:
+    """Return the keys of the file, moved from *prefix* to *there*, and their values."""
     wanted: dict[bytes, Entry] = {}
     for entry in file.entries:
         key = there + entry.key.removeprefix(prefix)
@@ -114,8 +131,6 @@ def _wanted(path: str, prefix: bytes, there: bytes) -> dict[bytes, bytes]:
         else:
             continue
         raise CommandError(f"{place(name, entry.line)}: the key {key_text(entry.key)} {fault}", EXIT_INVALID_INPUT)
-    if file.may_be_cut:
-        put_warnings(f"{place(name, 0)} ends within a line: check that it is not cut off")
     return {key: entry.value for key, entry in wanted.items()}
 
 

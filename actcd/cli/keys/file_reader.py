@@ -55,7 +55,7 @@ class KeyFile(NamedTuple):
     is_blank: bool = False
     """Whether it has only comments and space. An export of no keys is told apart by its marks."""
     may_be_cut: bool = False
-    """Whether it ends within a line, and has no mark that it is whole."""
+    """Whether it has entries, ends within a line, and has no mark that it is whole."""
 
 
 class _Pairs(list[tuple[str | bytes, object, int]]):
@@ -103,7 +103,7 @@ def _read(text: str) -> KeyFile:
         root = _yaml_root(text)
         may_be_cut = not is_export and not text.rstrip(" \t").endswith(("\n", "\r"))
     if isinstance(root, _Pairs):
-        return KeyFile([_entry(*pair) for pair in root], may_be_cut=may_be_cut)
+        return KeyFile([_entry(*pair) for pair in root], may_be_cut=may_be_cut and bool(root))
     if root:
         raise _Fault(1, "expected keys and values, as in `/config/color: blue`")
     return KeyFile([], is_blank=not is_export)

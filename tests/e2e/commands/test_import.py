@@ -112,6 +112,8 @@ def test_keys_with_a_lease_are_touched_only_on_request(node):
     [
         ("--prefix=/a/ --prune", "", 3, "standard input is empty"),
         ("--prefix=/a/ --prune", "{}", 3, "the file has no keys"),
+        ("", "/a/new: v\n/a/key: hal", 3, "ends within a line"),
+        ("--prefix=/a/ --prune", "/a/new: v\n# a comm", 3, "ends within a line"),
         ("", "# actcd export:\n/a/new: v\n", 3, "line 2: the export is cut off"),
         ("", "/a/new: 1\n/a/b: 2\n/a/new: 1\n", 3, "line 3: the key /a/new is also in line 1"),
         ("", '{"/a/new": "1", "/a/new": "2"}', 3, "input: the key /a/new occurs twice"),
@@ -164,10 +166,16 @@ def test_a_full_output_is_reported_once(node, size_bytes):
     assert (done.returncode, done.stderr.count(b"\n"), b"No space left" in done.stderr) == (1, 1, True)
 
 
-def test_an_export_of_nothing_can_be_imported_and_a_missing_line_end_is_a_warning(node):
+def test_an_export_of_nothing_can_be_imported(node):
     assert "0 to add" in run(node, "import - --prefix=/a/ --prune", run(node, "export /a/")[0])[0]
-    assert "ends within a line" in run(node, "import - --yes", "a: b")[1]
-    assert node.dump() == {"a": "b"}
+
+
+def test_a_missing_line_end_is_accepted_if_a_cut_would_do_no_harm_or_a_person_is_asked(node, monkeypatch):
+    node.put({"/a/last": "v"})
+    assert run(node, "import - --yes --prefix=/a/ --prune", "/a/first: v\n/a/last: v")[1] == ""
+    after_the_preview(monkeypatch, lambda: None)
+    run(node, "import -", "/a/last: new")
+    assert node.dump() == {"/a/first": "v", "/a/last": "new"}
 
 
 @pytest.mark.parametrize("is_piped", [False, True])
