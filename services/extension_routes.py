@@ -44,8 +44,6 @@ BUILT_IN_PATHS: Final = frozenset(
     ("/", "/v3", "/health", "/livez", "/readyz", "/version", "/metrics", "/raft", "/members", "/v3beta", "/v3alpha")
 )
 
-CURSORS: Final = "/actcd/cursors/"
-"""The positions of followers, and the periods of jobs. Never delivered: storing one could cause the next change."""
 
 AUTHOR: Final = "actcd-extension"
 """Metadata of an extension's own calls, which its guards do not check: its number. Calls for a caller lack it."""

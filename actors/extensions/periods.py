@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
 from actcd.actors.extensions.cursors import member_suffix
-from actcd.services.extension_routes import CURSORS
+from actcd.core.prefixes import CURSORS
 
 if TYPE_CHECKING:
     from actcd.actors.extensions.info import ExtensionInfo

@@ -15,12 +15,13 @@ from actcd.core.apply.auth import check_delete, check_put, check_txn
 from actcd.core.apply.guarded import touches
 from actcd.core.errors import EtcdError
 from actcd.core.metrics import Sample
+from actcd.core.prefixes import CURSORS
 from actcd.core.printable import logged_key
 from actcd.core.wire import tags
 from actcd.net import supervision
 from actcd.net.rpc import OK, Code, Status
 from actcd.proto.rpc_pb2 import DeleteRangeRequest, PutRequest, TxnRequest
-from actcd.services.extension_routes import AUTHOR, CURSORS
+from actcd.services.extension_routes import AUTHOR
 from actcd.services.interceptors.auth import deny
 from actcd.services.interceptors.request_keys import key_of_write
 from actcd.services.rpc.kv import no_lease

@@ -31,6 +31,7 @@ from actcd.cli.option import switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.items import encode
 from actcd.client.methods import METHODS
+from actcd.core.prefixes import is_stray_cursor
 from actcd.core.progress import ignore_progress
 from actcd.proto.rpc_pb2 import LeaseLeasesRequest
 
@@ -69,10 +70,11 @@ def _restore_keys(given: Invocation) -> None:
             archive, given, 0 if is_foreign(owner_of(archive), [header.cluster_id]) else header.revision
         )
         leases = {0, *(lease.ID for lease in client.call(METHODS["LeaseLeases"], LeaseLeasesRequest()).leases)}
-        archived = archive.range(given[_PREFIX], point)
+        prefix = encode(given[_PREFIX])
+        archived = [item for item in archive.range(prefix, point) if not is_stray_cursor(encode(item.key), prefix)]
         if given[_DETACH]:
             archived = [item if item.lease in leases else item._replace(lease=0) for item in archived]
-        present = read_prefix(client, encode(given[_PREFIX]), ignore_progress).keys
+        present = read_prefix(client, prefix, ignore_progress).keys
         found = plan_restore(archived, present, leases, overwrite=given[_OVERWRITE])
         put_line(f"{len(archived)} keys at {described(point)}, of which {found.same_count} are the same now")
         _show(found, with_values=shows_values(given))

@@ -23,6 +23,7 @@ from actcd.cli.option import switch, text_option
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.output import ProgressLine
 from actcd.client.errors import OutcomeUnknown
+from actcd.core.prefixes import is_stray_cursor
 from actcd.core.progress import ignore_progress
 from actcd.inputs.files import DATA_BYTES_MAX, read_bytes, read_rest
 from actcd.inputs.kinds import Input
@@ -131,7 +132,7 @@ def _wanted(file: KeyFile, name: str, prefix: bytes, there: bytes) -> dict[bytes
         else:
             continue
         raise CommandError(f"{place(name, entry.line)}: the key {key_text(entry.key)} {fault}", EXIT_INVALID_INPUT)
-    return {key: entry.value for key, entry in wanted.items()}
+    return {key: entry.value for key, entry in wanted.items() if not is_stray_cursor(key, there)}
 
 
 def _show(found: Plan, *, with_values: bool) -> None:

@@ -18,6 +18,7 @@ from actcd.client.items import interval
 from actcd.client.methods import PUT, RANGE, REPEATABLE_TXN, TIME_TO_LIVE
 from actcd.client.paging import pages_of
 from actcd.client.recipes import is_bid
+from actcd.core.prefixes import is_stray_cursor
 from actcd.core.restores import BUMP, REVISIONS_PER_S
 from actcd.proto import rpc_pb2 as rpc
 from actcd.proto.kv_pb2 import Event
@@ -67,7 +68,7 @@ class MirrorCopy:
         """Return the present keys of the copy, as the source would name them."""
         self.connect()
         kvs = read_prefix(self._client, self._there, keys_only=True)
-        return {self._prefix + kv.key.removeprefix(self._there) for kv in kvs}
+        return {self._prefix + kv.key.removeprefix(self._there) for kv in kvs if not self._is_left_out(kv.key)}
 
     def check_apart_from(self, source: CommandClient) -> None:
         """Refuse a copy that overlaps its source.
@@ -105,8 +106,13 @@ class MirrorCopy:
             except PermissionDenied:
                 self._may_read = False
 
+    def _is_left_out(self, key: bytes) -> bool:
+        return is_stray_cursor(key, self._there) and not has_etcds_name()
+
     def _operation(self, event: Event) -> rpc.RequestOp | None:
         key = self.key_of(event.kv.key)
+        if self._is_left_out(key):
+            return None
         if event.type == Event.DELETE:
             return rpc.RequestOp(request_delete_range=rpc.DeleteRangeRequest(key=key)) if key else None
         if is_bid(event.kv) and not has_etcds_name():  # without its lease, it would hold its lock for ever

@@ -14,6 +14,7 @@ from actcd.client.errors import Compacted
 from actcd.client.items import interval
 from actcd.client.methods import RANGE, REPEATABLE_TXN
 from actcd.client.paging import pages_of
+from actcd.core.prefixes import is_stray_cursor
 from actcd.core.progress import counted
 from actcd.proto.rpc_pb2 import RangeRequest, TxnRequest
 
@@ -37,7 +38,10 @@ class State(NamedTuple):
 
 
 def read_prefix(client: CommandClient, prefix: bytes, progress: ReportProgress, revision: int = 0) -> State:
-    """Return the keys below *prefix* at *revision*, or else at the latest one. A compaction makes that begin again."""
+    """Return the keys below *prefix* at *revision*, or else at the latest one. A compaction makes that begin again.
+
+    The cursors of extensions are left out, unless *prefix* names them.
+    """
     for _ in range(0 if revision else ATTEMPTS_MAX - 1):
         try:
             return _read_pages(client, prefix, progress, revision)
@@ -54,7 +58,7 @@ def _read_pages(client: CommandClient, prefix: bytes, progress: ReportProgress, 
     with reading_prefix(prefix):
         for page in pages_of(request, partial(client.call, RANGE)):
             progress("keys read", len(keys), len(keys) + page.count)
-            keys.update((kv.key, kv) for kv in page.kvs)
+            keys.update((kv.key, kv) for kv in page.kvs if not is_stray_cursor(kv.key, prefix))
     return State(keys, request.revision)
 
 

@@ -105,7 +105,7 @@ def archive_of(node, folder):
 def test_a_moment_that_the_archive_may_lack_is_refused_with_a_command_that_works(tmp_path, capsys, moment):
     with Node() as node:
         source = archive_of(node, tmp_path)
-        source.write((b"/k", b"older"))
+        source.write((b"/k", b"older"), (b"/actcd/cursors/a", b"is not written back"))
         source.write(deletes=[b"/k"])
         source.save()
         for value in ("older", "newer"):

@@ -89,6 +89,17 @@ def test_without_a_terminal_the_preview_has_only_keys(node):
     assert output.splitlines()[:3] == ["~ /a/changed", "+ /a/new", "- /a/surplus"]
 
 
+def test_the_cursors_of_extensions_are_touched_only_by_their_own_prefix(node):
+    node.put(keys := {"/actcd/cursors/a": "2", "/actcd/cursors/b": "2", "/a": "v"})
+    text, _ = run(node, "export /")
+    assert "cursors" not in text
+    run(node, "import - --prefix=/ --prune --yes", "/a: v\n/actcd/cursors/a: 1\n")
+    assert node.dump() == keys
+    assert run(node, "export /actcd/cursors/")[0].count("cursors") == 2
+    run(node, "import - --prefix=/actcd/cursors/ --prune --yes", "/actcd/cursors/a: 1\n")
+    assert node.dump() == {"/actcd/cursors/a": "1", "/a": "v"}
+
+
 def test_keys_with_a_lease_are_touched_only_on_request(node):
     node.put({"/a/key": "v"})
     with node.client.lease(600) as lease:

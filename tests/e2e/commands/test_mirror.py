@@ -167,6 +167,13 @@ def test_an_idle_mirror_ends_after_a_restore_that_keeps_the_id_of_its_destinatio
         assert (command.exit_code(), "restored or replaced" in command.errors) == (1, True)
 
 
+def test_each_cluster_keeps_the_cursors_of_its_own_extensions(mirror, source, copy):
+    source.txn(then=[Put("/actcd/cursors/a", "source"), Put("/z", "v")])
+    copy.txn(then=[Put("/actcd/cursors/a", "copy"), Put("/actcd/cursors/b", "copy")])
+    mirror("--surplus-keys=delete").wait_for(lambda: copy.get("/z"), "the copy")
+    assert content(copy, "/actcd/cursors/") == {"a": b"copy", "b": b"copy"}
+
+
 def test_no_lock_or_job_stays_held_in_the_copy(mirror, source, copy):
     """Other keys with a lease are copied, even with the lease's id in their names."""
     source.queue("queue").put("job")

@@ -6,8 +6,8 @@ from functools import partial
 import pytest
 
 from actcd.actors.extensions.periods import UNSTORED_S_MAX, time_left_s
+from actcd.core.prefixes import CURSORS
 from actcd.extension import ExtensionActor
-from actcd.services.extension_routes import CURSORS
 from actcd.testing import Cluster, ExtensionError, Node
 from tests.e2e.extensions.helpers import WAIT_S, entry, logged
 from tests.e2e.harness import wait_for

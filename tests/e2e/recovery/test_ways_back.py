@@ -9,7 +9,7 @@ import pytest
 from actcd import Client
 from actcd.archive import Archive, ArchiveError
 from actcd.client.errors import Compacted
-from actcd.services.extension_routes import CURSORS
+from actcd.core.prefixes import CURSORS
 from tests.e2e.client import connect
 from tests.e2e.cluster import TIMING
 from tests.e2e.extensions.helpers import receiving
