@@ -30,7 +30,7 @@ _RECORD_NAMES: Final = frozenset((*vars(logging.makeLogRecord({})), "message", "
 
 
 class ExtensionError(Exception):
-    """An extension has crashed, or one of its routes or guards has raised an unexpected exception."""
+    """An extension has crashed, or one of its routes, guards, jobs or followers has raised an unexpected exception."""
 
 
 def is_failure(line: bytes) -> bool:

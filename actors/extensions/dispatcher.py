@@ -107,8 +107,7 @@ class ExtensionDispatcher(Dispatcher):
             return
         self._error = error
         if not (self.node.links.is_cut_off and isinstance(error, EtcdError | ActorDeadError)):
-            changes = next((each.failure() for each in self.node.followers if each.failure()), {})
-            self._supervisor.tell(ExtensionCrashed(self._instance, type(error).__name__, *describe(error), changes))
+            self._supervisor.tell(ExtensionCrashed(self._instance, type(error).__name__, *describe(error)))
 
     @override
     def make_mailbox(self, _actor: NodeActor[Any]) -> Mailbox:

@@ -165,7 +165,6 @@ class InstanceKeeper:
                 self._logger.error(
                     "an extension crashed",
                     extension=extension.name,
-                    **message.changes,
                     error=message.error,
                     stacktrace=message.stacktrace,
                 )

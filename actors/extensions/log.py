@@ -51,11 +51,11 @@ def describe(error: BaseException) -> tuple[str, str]:
         return type(error).__name__, "".join(traceback.format_tb(error.__traceback__))
 
 
-def log_failure(logger: structlog.stdlib.BoundLogger, handler: str, error: BaseException, **request: str) -> None:
-    """Log an exception that the extension survives, with the fields of the *request* that caused it."""
+def log_failure(logger: structlog.stdlib.BoundLogger, handler: str, error: BaseException, **cause: object) -> None:
+    """Log an exception that the extension survives, with the fields of the request or change that is its *cause*."""
     text, stacktrace = describe(error)
     logger.error(
-        "a handler of an extension raised an exception", handler=handler, **request, error=text, stacktrace=stacktrace
+        "a handler of an extension raised an exception", handler=handler, **cause, error=text, stacktrace=stacktrace
     )
 
 

@@ -342,7 +342,8 @@ class NodeApi[O = Any]:
         The event of a changed or deleted key has its `previous` item. If that is compacted, a reload takes its place.
         ``previous=False`` saves the cost of reading it.
 
-        After an error that `every` would only log, *handler* gets the same changes again, with growing pauses.
+        After an exception, *handler* gets the same changes again, with growing pauses. With ``cursor=None`` it gets a
+        reload instead, unless the exception is an OSError, an error of the client or a missing reply of an actor.
         """
         from actcd.actors.extensions.following import Follower  # imports the client
 
@@ -428,7 +429,7 @@ class NodeApi[O = Any]:
         A pause of more than a minute goes on across restarts, and with `leader_only` at the next leader. Its beginning
         is kept in the store, under the names of the extension and of *job*.
 
-        An OSError, an error of the client or a missing reply of an actor is logged, and the calls go on.
+        An exception is logged, and the calls go on.
         """
         if not (isinstance(interval_s, int | float) and 0 < interval_s < inf):
             raise ValueError(f"an interval must be a positive number of seconds, not {interval_s!r}")
@@ -441,7 +442,7 @@ class NodeApi[O = Any]:
                 return
             is_done = False
             try:
-                is_done = attempt(self, partial(report_failure, self, name, job), interval_s) is None
+                is_done = attempt(self, name, partial(report_failure, self, name, job), interval_s) is None
             finally:
                 if not is_done and not self.stopping.is_set():
                     period.note_failure()
@@ -449,10 +450,10 @@ class NodeApi[O = Any]:
                 self.health.note_success(name)
                 # An interrupted run stays due. Without a leader, the write would hold up the extension's other work.
                 if self.leader and not self.stopping.is_set():
-                    attempt(self, period.begin, interval_s)
+                    attempt(self, name, period.begin, interval_s)
             self.later(interval_s, Job(run))
 
-        attempt(self, period.resume, interval_s)
+        attempt(self, name, period.resume, interval_s)
         self.later(period.first_wait_s, Job(run))
 
     def allow_time(self, duration_s: float) -> None:

@@ -103,8 +103,6 @@ class ExtensionCrashed(NamedTuple):
     kind: str
     error: str
     stacktrace: str
-    changes: dict[str, object]
-    """If the handler of a followed prefix has raised it: the fields that name its changes in the log."""
 
 
 class ExtensionQuits(NamedTuple):

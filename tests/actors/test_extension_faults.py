@@ -111,11 +111,12 @@ def test_a_job_that_sometimes_succeeds_does_not_count():
     assert house.dispatcher.logged(FAILING) == []
 
 
-def test_a_job_that_has_crashed_counts_in_the_next_instance_until_its_entry_changes():
+def test_a_job_with_a_bug_is_repeated_and_counts_until_its_entry_changes():
     house = house_with_job([ValueError()])
-    house.scripts[0].on_setup = lambda _probe: None  # as if its next run were in an hour
+    house.scripts[0].on_setup = lambda _probe: None
     run_for(house, 200)
-    assert [line["reason"] for line in house.dispatcher.logged(FAILING)] == ["crashed", "erroring"]
+    assert [line["reason"] for line in house.dispatcher.logged(FAILING)] == ["erroring"]
+    assert len(house.dispatcher.logged("a handler of an extension raised an exception")) > 1
     assert house.dispatcher.logged("an extension is no longer failing") == []
     house.tell(Configure({0: replace(house.kinds[0], declared=Declared())}))
     house.run()

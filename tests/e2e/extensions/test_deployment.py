@@ -177,7 +177,7 @@ def test_the_log_and_the_metrics_show_each_fault(seats, tmp_path):
 
         assert found(a, "extensions-differ")["reason"] == f"Counter is missing on {c.name}"
         assert "secrets.py is hidden by the installed module" in found(b, "config-file-refused")["error"]
-        assert "/plans/checkout" in found(a, "extension-crashed", "Planner")["error"]
+        assert "/plans/checkout" in found(a, "extension-failing", "Planner")["error"]
         hang = found(a, "extension-failing", "Hanging")
         assert (hang["handler"], "faulty.py" in hang["stacktrace"]) == ("wait_for_the_receiver", True)
         assert "the receiver is down" in found(a, "extension-failing", "Uploader")["error"]

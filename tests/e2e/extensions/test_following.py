@@ -5,7 +5,8 @@ from datetime import UTC, datetime
 import pytest
 
 from actcd.client import Delete, Put
-from actcd.testing import Node
+from actcd.extension import ExtensionActor, guard
+from actcd.testing import ExtensionError, Node
 from tests.e2e.extensions.helpers import WAIT_S, ask, logged, receiving
 from tests.e2e.harness import wait_for
 
@@ -150,3 +151,36 @@ def test_a_skipped_revision_passes_even_if_its_notice_is_refused(receiver):
         assert len(delivered(receiver, node.client.put("/w/next", ""))) == 2
         assert receiver.refused[0]["data"]["skipped"] == [{"type": "put", "key": "/w/poison", "revision": 3}]
         assert "/w/poison" in logged(node, "webhook-skipped")[0]
+
+
+class Ports(ExtensionActor):
+    def setup(self):
+        self.ports = {}
+        self.node.follow("/ports/", self.update, cursor=None)
+
+    def update(self, changes):
+        self.ports |= {event.key: int(event.text) for event in changes.events}
+
+    def handle(self, _message):
+        return self.ports
+
+    @guard("/ports/")
+    def accept(self, write):
+        pass
+
+
+def test_an_unparsable_value_is_named_and_can_be_corrected_past_the_guard_of_its_follower():
+    ports = {f"/ports/{number}": str(number) for number in range(9)}
+    with Node(extensions=[{"actor": Ports}], data=ports) as node:
+        node.catch_up()
+        node.client.put("/ports/7", "http")
+        node.advance("70s")
+        failures = logged(node, "extension-handler-failed")
+        assert all("key=/ports/7" in each for each in failures)
+        assert {"count=9" in each for each in failures} == {False, True}, "the change, and then reloads"
+        assert ["reason=erroring" in each for each in logged(node, "extension-failing")] == [True]
+        node.client.put("/ports/7", "80")
+        node.advance("31s")
+        assert node.extension("Ports").ask("ports", timeout=WAIT_S)["/ports/7"] == 80
+        with pytest.raises(ExtensionError, match="invalid literal"):
+            node.check_extensions()

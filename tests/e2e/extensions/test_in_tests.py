@@ -76,7 +76,7 @@ def test_catch_up_names_an_extension_that_is_stuck(node):
         node.catch_up(0.3)
 
 
-def test_catch_up_reports_a_crash():
+def test_catch_up_reports_a_bug_of_a_handler():
     node = Node(extensions=[{"actor": Reader}], data={"/r/k": "crash"}).start()
     try:
         with pytest.raises(ExtensionError, match="a bug"):

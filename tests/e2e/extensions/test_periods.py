@@ -49,7 +49,7 @@ class Local(ExtensionActor):
 class Crashing(Hourly):
     def count(self):
         super().count()
-        raise ValueError("after its write")
+        raise SystemExit("after its write")
 
 
 class Failing(Hourly):

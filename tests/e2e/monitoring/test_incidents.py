@@ -240,8 +240,8 @@ def test_a_bad_change_is_named_and_waits_until_the_operator_skips_it(member):
     member.root.put("/orders/tea", "{}")
     member.root.put("/orders/milk", '{"price": "2"}')
     revision = member.root.get("/orders/tea").mod_revision
-    crash = {"event": "extension-crashed", "keys": ["/orders/tea"], "revision": revision, "is_reload": False}
-    wait_for(lambda: len(member.lines(**crash)) > 1, WAIT_S, "a second crash")
+    failed = {"event": "extension-handler-failed", "keys": ["/orders/tea"], "revision": revision, "is_reload": False}
+    wait_for(lambda: len(member.lines(**failed)) > 1, WAIT_S, "a second attempt")
     assert member.root.get("/bills/orders/milk") is None
     flags = [
         f"--endpoints={member.server.endpoint}",
@@ -249,7 +249,7 @@ def test_a_bad_change_is_named_and_waits_until_the_operator_skips_it(member):
         "--dial-timeout=60s",
         "--command-timeout=60s",
     ]
-    assert run_command(["put", member.lines(**crash)[0]["cursor"], str(revision), *flags], {}).returncode == 0
+    assert run_command(["put", member.lines(**failed)[0]["cursor"], str(revision), *flags], {}).returncode == 0
     wait_for(lambda: member.root.get("/bills/orders/milk"), WAIT_S, "the later change")
 
 
