@@ -239,8 +239,12 @@ ALLOWED: ValueType[tuple[str, ...]] = ValueType(
 """Comma-separated in flags and in the file, which may also have a list."""
 LIST: ValueType[tuple[str, ...]] = ValueType("list", _split, _texts_of, ",".join, list)
 """Comma-separated in a flag, a YAML list in the file."""
-LOG_OUTPUTS: ValueType[tuple[str, ...]] = LIST._replace(input=Input.WRITTEN_PATH)
-"""Has paths among other words, and so does TOKEN_OPTIONS. load.py finds them."""
+LOG_OUTPUTS: ValueType[tuple[str, ...]] = LIST._replace(
+    from_file=lambda value: _split(value) if isinstance(value, str) else _texts_of(value),
+    empty_is_unset=True,
+    input=Input.WRITTEN_PATH,
+)
+"""Has paths among other words, and so does TOKEN_OPTIONS. load.py finds them. Files for etcd 3.3 have a text."""
 TOKEN_OPTIONS: ValueType[str] = TEXT._replace(input=Input.READ_PATH)
 GATES: ValueType[tuple[GateSwitch, ...]] = ValueType(
     "feature gates", parse_gates, lambda value: parse_gates(_text_of(value)), format_gates, format_gates

@@ -422,6 +422,20 @@ def test_retired_names_carry_their_values() -> None:
     )
 
 
+@pytest.mark.parametrize(
+    ("line", "output"),
+    [
+        ("log-output: default", "default"),
+        ("log-output: [default]", "default"),
+        ("log-output: stdout", "stdout"),
+        ("log-output: ''", "default"),
+    ],
+)
+def test_the_log_output_of_older_sample_files_is_accepted(line: str, output: str) -> None:
+    older = "log-package-levels:\npeer-transport-security: {ca-file: , peer-client-cert-auth: false}\n"
+    assert loaded(file=older + line).config.logging.log_outputs == (output,)
+
+
 def test_the_successor_wins_over_the_retired_name() -> None:
     """If both are given, the current name wins, and the log says so."""
     result = loaded(["--experimental-max-learners=3", "--max-learners=2"])
