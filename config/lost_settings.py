@@ -15,6 +15,7 @@ from actcd.config.extensions import ENTRY_KEYS
 from actcd.config.go_yaml import pairs_of, repeated_keys
 from actcd.config.limits import LIMIT_KEYS
 from actcd.config.schema import DECLARED
+from actcd.config.schema_scalars import misread_scalars
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -40,6 +41,7 @@ def lost_settings(documents: Sequence[yaml.Node], unknown_keys: Iterable[str]) -
                 names[key], top[key] = name, value
     for key in _ITEMS:
         yield from _merged_items(key, top.get(key))
+    yield from _misread_schemas(top.get("extensions"))
     in_use = {node for key in PROTECTED for node in _within(top.get(key))}
     for key in unknown_keys:
         if key.startswith("x-") or (key in names and _defines(names[key], top[key], in_use)):
@@ -58,6 +60,13 @@ def _merged_items(key: str, items: yaml.Node | None) -> Iterator[Fault]:
             for name in (name for inner in _within(value) for name in repeated_keys(inner)):
                 rule = f"{one} has {name.value} twice below {section.value}, so the first would be lost; remove one"
                 yield Fault(key, None, rule, line=name.start_mark.line + 1)
+
+
+def _misread_schemas(entries: yaml.Node | None) -> Iterator[Fault]:
+    options = (value for entry in _items(entries) for name, value in pairs_of(entry) if name.value == "options")
+    for schema in (value for each in options for name, value in pairs_of(each) if name.value == "schema"):
+        for line, fault in misread_scalars(schema) if pairs_of(schema) else ():
+            yield Fault("extensions", None, f"in a schema, {fault}", line=line)
 
 
 def _misplaced(key: str, top: dict[str, yaml.Node]) -> str:

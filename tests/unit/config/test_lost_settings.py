@@ -32,6 +32,8 @@ def test_each_setting_is_protected(key, text, cause):
         ("  Actor: c:D", "each extension begins with a dash"),
         ("  guard: &g {timeout: 5s}\n- actor: c:D\nguard: *g", "belongs to an extension"),
         ("  options: &o {}\nextension: [{actor: c:D, options: *o}]", "did you mean extensions?"),
+        ("  options: {schema: {properties: {axis: {enum: [x, y]}}}}", "YAML reads y as a boolean"),
+        ("  options: {mode: 0700, schema: {enum: [12:30, 0700]}}", "YAML reads 0700 as a number"),
         ("require-login: true", "belongs to an extension"),
         ("  options: {prefix: a, prefix: b}", "prefix twice below options"),
     ],
