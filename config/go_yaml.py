@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 _WHOLE: Final = re.compile(r"[-+]?(0b[01_]+|0o?[0-7_]+|0x[0-9a-fA-F_]+|[1-9][0-9_]*|0)")
 _FLOAT: Final = re.compile(r"[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?|[-+]?\.(inf|Inf|INF)|\.(nan|NaN|NAN)")
+_THOUSANDS: Final = re.compile(r"[1-9][0-9]{0,2}\.[0-9]{3}")
 _TRUE: Final = frozenset(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"))
 _FALSE: Final = frozenset(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"))
 _BASE: Final = "tag:yaml.org,2002:"
@@ -93,9 +94,9 @@ def repeated_keys(node: yaml.Node, *, ignores_case: bool = False) -> list[yaml.S
 
 
 def number(text: str) -> float:
-    """Return the number *text*.  A whole one is an int, however it is written, as in Go's JSON."""
+    """Return the number *text*.  A whole one is an int, as in Go's JSON, unless its dot may separate thousands."""
     value = float(text.lower().replace(".inf", "inf").replace(".nan", "nan"))
-    return int(value) if math.isfinite(value) and value.is_integer() else value
+    return int(value) if math.isfinite(value) and value.is_integer() and not _THOUSANDS.fullmatch(text) else value
 
 
 def _check_size(content: bytes) -> None:

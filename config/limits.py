@@ -117,4 +117,6 @@ def _amount(key: str, value: object) -> float:
     if isinstance(amount, bool) or not isinstance(amount, int | float) or not least <= amount < 2**63:
         expected = "a size such as 500kB, 1.5GB or 64MiB" if is_size else "a number"
         raise BadValue(f"{key} must be {expected}{', above 0' if is_rate else ''}, not {value!r}", (key,))
+    if not is_rate and (isinstance(value, float) or (size and "." in size[1] and not size[2])):
+        raise BadValue(f"{key} must be a whole number, without a dot between its thousands", (key,))
     return amount if is_rate else round(amount)

@@ -57,6 +57,8 @@ def test_each_kind_of_limit():
         ("prefix: /b/\n  keys: .nan", "keys must be a number", 4),
         ("prefix: /b/\n  keys: yes", "keys must be a number", 4),
         ("prefix: /b/\n  keys: 5MB", "keys must be a number", 4),
+        ("prefix: /b/\n  keys: 10.000", "without a dot", 4),
+        ("prefix: /b/\n  bytes: '1.500'", "without a dot", 4),
         ("{prefix: /b/, keys: 100,000}", "without commas", 3),
         ("{prefix: /b/, bytes: 1,5GB}", "without commas", 3),
         ("{prefix:/b/, keys:1}", "space after the colon of prefix:/b/", 3),

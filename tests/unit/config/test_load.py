@@ -436,6 +436,13 @@ def test_the_log_output_of_older_sample_files_is_accepted(line: str, output: str
     assert loaded(file=older + line).config.logging.log_outputs == (output,)
 
 
+def test_a_dot_between_thousands_does_not_make_a_number_a_thousand_times_smaller() -> None:
+    with pytest.raises(ConfigError, match="expected a whole number"):
+        loaded(file="max-txn-ops: 1.000")
+    for text in ("1000.0", "1e3", "1.000e3", "1000.000"):
+        assert loaded(file=f"max-txn-ops: {text}").config == loaded(file="max-txn-ops: 1000").config
+
+
 def test_the_successor_wins_over_the_retired_name() -> None:
     """If both are given, the current name wins, and the log says so."""
     result = loaded(["--experimental-max-learners=3", "--max-learners=2"])
