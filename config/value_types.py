@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 
 
 _NUMBER = re.compile(r"[+-]?(0[xX](_?[0-9a-fA-F])+|0[bB](_?[01])+|0[oO](_?[0-7])+|0(_?[0-7])*|[1-9](_?[0-9])*)")
+_PLAIN_NANOSECONDS_MIN = 1_000_000
+"""A smaller duration without a unit was meant in seconds or milliseconds."""
 
 
 class ValueType[T](NamedTuple):
@@ -100,10 +102,17 @@ def _split(text: str) -> tuple[str, ...]:
 def _duration_of(value: object) -> float:
     """Accept nanoseconds, as in etcd's files, and also texts such as ``5s``, which are easier to read."""
     if isinstance(value, str):
-        return to_seconds(int(value)) if re.fullmatch(r"-?[1-9][0-9]{0,19}", value) else parse_duration_s(value)
+        return _duration_of(int(value)) if re.fullmatch(r"-?[1-9][0-9]{0,19}", value) else parse_duration_s(value)
     if isinstance(value, bool) or not isinstance(value, int):
         raise BadValue(f"expected whole nanoseconds or a duration such as 5s, found {_describe(value)}")
+    if 0 < value < _PLAIN_NANOSECONDS_MIN:
+        raise BadValue(f"a plain number means nanoseconds; write its unit, as in {value}s or {value}ms")
     return to_seconds(value)
+
+
+def _duration_in_file(duration_s: float) -> int | str:
+    nanoseconds = to_nanoseconds(duration_s)
+    return format_duration(duration_s) if 0 < nanoseconds < _PLAIN_NANOSECONDS_MIN else nanoseconds
 
 
 def _number(name: str, least: int, most: int) -> ValueType[int]:
@@ -200,7 +209,7 @@ SIGNED: ValueType[int] = _number("integer", -(2**63), 2**63 - 1)
 UNSIGNED: ValueType[int] = _number("unsigned integer", 0, 2**64 - 1)
 UNSIGNED_32: ValueType[int] = _number("unsigned integer", 0, 2**32 - 1)
 DURATION_S: ValueType[float] = ValueType(
-    "duration", parse_duration_s, _duration_of, format_duration, to_nanoseconds, input=Input.DURATION
+    "duration", parse_duration_s, _duration_of, format_duration, _duration_in_file, input=Input.DURATION
 )
 URLS: ValueType[tuple[Url, ...]] = ValueType(
     "URLs",

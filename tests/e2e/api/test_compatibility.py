@@ -98,7 +98,7 @@ def test_every_metric_that_works_gets_a_value(tmp_path):
         "snapshot-count": 20,
         "snapshot-catchup-entries": 5,
         "watch-progress-notify-interval": 100_000_000,
-        "warning-apply-duration": 1,
+        "warning-apply-duration": "1ns",
     }
     with cluster_of(3, tmp_path, settings) as cluster:
         observer = Observer(cluster)

@@ -44,7 +44,7 @@ class Member:
             "log-level": "info",
             "enable-grpc-gateway": True,
             "bcrypt-cost": 4,
-            "warning-unary-request-duration": 1,
+            "warning-unary-request-duration": "1ns",
             "listen-client-urls": f"http://{self.server.endpoint},https://127.0.0.1:{self.port}",
             "client-transport-security": self.site.section(ending),
             "extensions": [{"actor": f"{__package__}.careless:{name}"} for name in ("Careless", "Billing")],

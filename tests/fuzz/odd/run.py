@@ -51,7 +51,7 @@ def settings(mode, seed, folder):
         "bcrypt-cost": 4,
         "enable-grpc-gateway": True,
         "enable-grpc-reflection": True,
-        "warning-unary-request-duration": 1000,
+        "warning-unary-request-duration": "1us",
         "engine": "grpcio" if mode == "grpcio" else "native",
         "dispatcher": "threads" if mode == "threads" else "loop",
         "auth-token": f"jwt,sign-method=HS256,priv-key={folder / 'secret'}" if mode == "jwt" else "simple",

@@ -346,7 +346,7 @@ def test_unknown_keys_in_the_file_warn_with_the_nearest_name(key: str, nearest: 
 def test_flags_without_a_file_key_are_named_as_such() -> None:
     """A few flags have no key in the file. The warning says so."""
     assert "ignored a key that only flags and environment variables can set" in note_texts(
-        loaded(file="raft-read-timeout: 1")
+        loaded(file="raft-read-timeout: 1ns")
     )
 
 
@@ -441,6 +441,14 @@ def test_a_dot_between_thousands_does_not_make_a_number_a_thousand_times_smaller
         loaded(file="max-txn-ops: 1.000")
     for text in ("1000.0", "1e3", "1.000e3", "1000.000"):
         assert loaded(file=f"max-txn-ops: {text}").config == loaded(file="max-txn-ops: 1000").config
+
+
+def test_a_duration_below_a_millisecond_needs_its_unit() -> None:
+    for text in ("20", "'20'", "999999"):
+        with pytest.raises(ConfigError, match="write its unit"):
+            loaded(file=f"grpc-keepalive-timeout: {text}")
+    for text, duration_s in (("1000000", 0.001), ("20ns", 2e-8), ("0", 0)):
+        assert loaded(file=f"warning-apply-duration: {text}").config.features.warning_apply_duration_s == duration_s
 
 
 def test_the_successor_wins_over_the_retired_name() -> None:
