@@ -10,7 +10,7 @@ import os
 import re
 from typing import Final
 
-from actcd.inputs.pasted import has_curly_quotes, has_placeholder
+from actcd.inputs.pasted import has_curly_quotes, has_invisible_end, has_placeholder
 
 # ruff: noqa: PTH109, PTH111, PTH112, PTH118, PTH120 - Path would change texts, such as ./~ and s3://
 
@@ -66,6 +66,8 @@ def path_fault(text: str, working_dir: str = "") -> str:
         return "it has a variable or placeholder that was not replaced; write the value itself, or ./ before that name"
     if has_curly_quotes(checked):
         return "it has curly quotes; replace them by straight ones"
+    if has_invisible_end(checked):
+        return "it begins or ends with an invisible character; type it again"
     if (":" in first or "\\" in first) and re.search(_HOST_OR_SCHEME, first):
         return "a URL or another host would become a local folder; write a path such as /mnt/etcd, or begin it with ./"
     if first.startswith("~") and not _has_home(text) and not exists(read_data_path(text, working_dir)):
