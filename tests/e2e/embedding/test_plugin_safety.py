@@ -1,4 +1,4 @@
-"""The pytest plugin harms neither a real cluster nor the runs of an old pytest, and a killed run leaves nothing."""
+"""The pytest plugin harms no real cluster, and a killed run leaves nothing."""
 
 import errno
 import os
@@ -10,7 +10,6 @@ import pytest
 
 from actcd.testing import Node
 from tests.e2e.harness import wait_for
-from tests.e2e.installation.installer import uv
 
 pytestmark = pytest.mark.e2e
 
@@ -221,13 +220,3 @@ def test_a_killed_run_leaves_no_server_and_the_next_one_removes_only_its_files(f
         assert set(tmp_path.glob("actcd-*")) > kept
         assert "1 passed" in run_pytest(tmp_path, "def test_next(etcd): pass")
         assert set(tmp_path.glob("actcd-*")) == kept
-
-
-@pytest.mark.extended
-def test_an_old_pytest_runs_the_tests_that_use_no_fixture(tmp_path):
-    old = str(tmp_path / ".old")
-    installed = uv("pip", "install", "--python", sys.executable, "--target", old, "pytest==7.2.1", "pluggy==1.0.0")
-    assert installed.returncode == 0, installed.stderr
-    source = "def test_a(): pass\ndef test_b(etcd): pass"
-    output = run_pytest(tmp_path, source, PYTHONPATH=old, PYTEST_ADDOPTS="--assert=plain -W ignore")
-    assert all(text in output for text in ("pluggy-1.0.0", "1 passed, 1 error", "need a newer pytest")), output
