@@ -71,9 +71,9 @@ _JWS: Final = _jws()
 """Verifies signatures only.  The times are checked here, by the clock that is passed in; other claims do not matter."""
 
 
-def _bound(key: Any, algorithm: str) -> Any:
-    """Return *key* as PyJWT takes it: from 2.16 on, it warns of a key that is not bound to its algorithm."""
-    return jwt.Key.load(key, algorithm, jws=_JWS) if hasattr(jwt, "Key") else key
+def _bound(key: Any, algorithm: str) -> jwt.Key:
+    """Return *key* bound to its algorithm. PyJWT warns of any other."""
+    return jwt.Key.load(key, algorithm, jws=_JWS)
 
 
 class JwtKeys(NamedTuple):
