@@ -43,7 +43,7 @@ class Document(NamedTuple):
 def parse_yaml(content: bytes) -> Document:
     """Parse *content*; raise YAMLError, ValueError or RecursionError."""
     _check_size(content)
-    loader = _Loader(content)
+    loader: Any = _Loader(content)  # the stubs lack its methods
     loader.repeated = []
     try:
         data = loader.get_data() if loader.check_data() else None
@@ -126,17 +126,17 @@ def _check_size(content: bytes) -> None:
                     raise ValueError(f"document contains excessive aliasing: more than {ALIASED_SIZE_MAX} characters")
 
 
-def _has_more(loader: _Loader) -> bool:
+def _has_more(loader: Any) -> bool:
     try:
         return loader.check_data() and loader.get_data() is not None
     except yaml.YAMLError, ValueError, RecursionError:
         return True
 
 
-class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[misc]  # of one interface
+class _Loader(yaml.CSafeLoader):
     """A loader with Go's types, which records repeated keys."""
 
-    yaml_implicit_resolvers: Final[dict[str, list[tuple[str, re.Pattern[str]]]]] = {}
+    yaml_implicit_resolvers = {}  # noqa: RUF012 - PyYAML's table, which this class fills anew
     repeated: list[tuple[str, int]]
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Hashable, Any]:
@@ -192,4 +192,4 @@ for _tag, _pattern, _first in (
     _Loader.add_implicit_resolver(_BASE + _tag, _pattern, list(_first))
 for _tag, _read in (("int", _Loader.whole_number), ("float", _Loader.any_number), ("bool", _Loader.boolean)):
     _Loader.add_constructor(_BASE + _tag, _read)
-_Loader.add_constructor(_BASE + "merge", _Loader.construct_yaml_str)  # as a value it is a text
+_Loader.add_constructor(_BASE + "merge", _Loader.yaml_constructors[_BASE + "str"])  # as a value it is a text

@@ -19,13 +19,13 @@ _SURROGATES: Final = re.compile(r"(\\\\|\\u(?i:d[89ab])..\\u(?i:d[c-f])..)|\\u(?
 """The group has what stays. Half a pair, as JavaScript writes it for a cut emoji, counts as U+FFFD."""
 
 
-class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader), yaml.composer.Composer):  # type: ignore[misc]  # of one interface
+class _Loader(yaml.CSafeLoader, yaml.composer.Composer):
     """Parses in C, but builds the tree in Python: in C, deep nesting would end the process."""
 
     get_single_node = yaml.composer.Composer.get_single_node
 
     def __init__(self, text: str) -> None:
-        super().__init__(text)  # type: ignore[call-arg]  # that of the loader
+        super().__init__(text)
         self.anchors = {}
 
 

@@ -22,7 +22,6 @@ from actcd.core.printable import printable
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-_LOADER: Final = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
 _JSON_START: Final = re.compile(r'\s*\{\s*"')
 _TAG: Final = "tag:yaml.org,2002:"
 _NULLS: Final = frozenset(("", "~", "null", "Null", "NULL"))
@@ -127,14 +126,12 @@ def _check_marks(text: str) -> bool:
 
 def _yaml_root(text: str) -> object:
     try:
-        return _document(yaml.parse(text, _LOADER))
+        return _document(yaml.parse(text, yaml.CBaseLoader))
     except yaml.MarkedYAMLError as error:
         raise _syntax_fault(error, text) from None
     except yaml.reader.ReaderError as error:
         line = text.count("\n", 0, text.find(chr(error.character))) + 1
         raise _Fault(line, f"the character U+{error.character:04X} must be written as an escape") from None
-    except (ValueError, OverflowError) as error:  # of an escape beyond Unicode, in PyYAML without libyaml
-        raise _Fault(0, f"an escape is invalid: {error}") from None
 
 
 def _syntax_fault(error: yaml.MarkedYAMLError, text: str) -> _Fault:
