@@ -9,13 +9,12 @@ def test_the_copy_catches_up_after_an_outage_and_a_new_leader(etcd):
     mirror = {"actor": "mirror:Mirror", "options": {"prefix": "/shop/", "to": [etcd.endpoint], "fence": "/fence"}}
     etcd.put({"/shop/left-over": "x"})
     with Cluster(extensions=[mirror], data={"/shop/tea": "3", "/shop/milk": "1"}) as source:
-        with etcd.client.watch("/shop/coffee") as last_change, source.client.lock("/shop/lock", ttl=600):
+        with etcd.client.watch("/shop/coffee") as last_change:
             with etcd.refuse("Txn"):
                 source.client.delete("/shop/milk")
                 source.client.put("/shop/coffee", "4")
                 source.leader.kill()
             assert last_change.next(timeout=60)
-            assert etcd.dump("/shop/lock") == {}
         assert etcd.dump("/shop/") == source.leader.dump("/shop/") == {"/shop/coffee": "4", "/shop/tea": "3"}
 
 
@@ -35,3 +34,15 @@ def test_a_fence_from_before_a_restore_is_reported(etcd):
         assert copy.next(timeout=60)
         with suppress(ExtensionError):  # further attempts before the deletion
             source.check_extensions()
+
+
+def test_a_held_lock_is_not_copied(etcd):
+    mirror = {"actor": "mirror:Mirror", "options": {"prefix": "/shop/", "to": [etcd.endpoint], "fence": "/fence"}}
+    with (
+        etcd.client.watch("/shop/tea") as copy,
+        Node(extensions=[mirror]) as source,
+        source.client.lock("/shop/l", ttl=99),
+    ):
+        source.client.put("/shop/tea", "3")
+        assert copy.next(timeout=60)
+        assert etcd.dump("/shop/") == {"/shop/tea": "3"}
