@@ -8,7 +8,7 @@ from itertools import takewhile
 import pytest
 
 from actcd import Client
-from actcd.client import JobInfo, Key, NoSpace, Put
+from actcd.client import JobInfo, Key, NoSpace, Put, Unavailable
 from tests.e2e import releases
 from tests.e2e.harness import Server, actcd, running, wait_for
 from tests.e2e.python_client.queues import counts, end_pause, fail, finish, lease_of
@@ -171,3 +171,21 @@ def test_in_a_full_store_jobs_end_and_take_names_the_way_out(program, tmp_path):
         assert queue.discard(queue.status().failed[0].key)
         assert sorted(iter(lambda: queue.get(timeout=0), None)) == [b"c", b"d", b"e"]
         assert client.count(prefix="q") == 0
+
+
+def test_each_later_death_leads_to_a_pause_of_its_own(other, monkeypatch):
+    monkeypatch.setattr("actcd.client.queues.entries.PAUSE_S", TTL_S)
+    queue = other.queue("q")
+    queue.put("a"), fail(queue)
+    for attempt, pause_s in ((2, TTL_S), (3, 3 * TTL_S)):
+        assert (die(other, queue), finish(queue), end_pause(other, queue)) == (attempt, None, pause_s)
+
+
+def test_a_failure_counts_even_if_it_cannot_be_recorded(other, monkeypatch):
+    def away(*_):
+        raise Unavailable
+
+    queue = other.queue("q")
+    queue.put("a")
+    monkeypatch.setattr("actcd.client.blocking.taking._record", away)
+    assert (fail(queue), finish(queue)) == (("a", 1), ("a", 2))

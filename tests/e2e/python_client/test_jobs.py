@@ -16,6 +16,7 @@ from actcd.client import Closed, LeaseLost, OutcomeUnknown, Put, RequestTooLarge
 from actcd.client.blocking.connections import Connections
 from actcd.client.blocking.queue_search import _Search
 from actcd.client.drivers.blocking import now
+from actcd.client.queues.entries import clean_up
 from tests.e2e.harness import wait_for
 from tests.e2e.python_client.balancers import Relay
 from tests.e2e.python_client.queues import claim, fail, finish, is_read, lease_of
@@ -425,3 +426,48 @@ def test_the_timeout_of_the_wait_is_not_that_of_the_requests(member, make_client
 def test_the_result_of_take_is_for_one_block(other):
     with (taking := other.queue("q").take(timeout=0)), pytest.raises(RuntimeError, match="one block"), taking:
         pass
+
+
+def test_neither_a_former_holder_nor_a_late_clean_up_disturbs_the_next_holder(other):
+    queue = other.queue("q")
+    queue.put("a")
+    with ExitStack() as later:
+        with suppress(SystemExit), queue.take(ttl=TTL_S) as first:
+            other.delete(claim(first))
+            second = later.enter_context(queue.take(ttl=TTL_S))
+            raise SystemExit
+        other._connections.txn(clean_up(first._entry.keys), repeatable=True)
+        assert other.txn(when=[second.held])
+
+
+def test_a_claim_counts_by_its_own_lease_beside_an_older_kind(other):
+    other.put(f"q/{1:019}", "a")
+    other.put(f"q/~claims/{1:019}", "paused")
+    other.put(f"q/{1:019}.held/{1:019}", "", ttl=TTL_S)
+    assert finish(other.queue("q")) is None
+
+
+def test_an_acknowledgement_that_has_failed_is_sent_with_the_revocation(other, monkeypatch):
+    def away(*_, **__):
+        raise Unavailable
+
+    other.queue("q").put("a")
+    with pytest.raises(Unavailable), other.queue("q").take(ttl=TTL_S):  # noqa: PT012
+        monkeypatch.setattr("actcd.client.blocking.taking.FINISH_S_MAX", 0)
+        monkeypatch.setattr(Connections, "txn", away)
+    assert other.count(prefix="q") == 0
+
+
+def test_a_take_whose_answers_are_all_lost_ends_and_counts_no_attempt(other, monkeypatch):
+    def unanswered(connections, request, **options):
+        answer = txn(connections, request, **options)
+        if is_read(request):
+            return answer
+        raise OutcomeUnknown
+
+    txn = Connections.txn
+    other.queue("q").put("a")
+    with monkeypatch.context() as patch, pytest.raises(OutcomeUnknown):  # noqa: PT012
+        patch.setattr(Connections, "txn", unanswered)
+        finish(other.queue("q"))
+    assert finish(other.queue("q")) == ("a", 1)

@@ -86,3 +86,11 @@ def test_a_software_transaction_includes_the_operations_of_its_last_attempt(othe
         with pytest.raises(TypeError, match="addition"):
             client.transaction(lambda attempt: attempt.include(Put("a")))
     assert [item.key for item in other.range(prefix="")] == ["app/count"]
+
+
+def test_the_last_of_several_additions_overwrites_no_job(other, monkeypatch):
+    other.put(f"q/{10**18 + 1}", "first")
+    ticks = iter([10**18] * 2)
+    monkeypatch.setattr("time.time_ns", lambda: next(ticks, 2 * 10**18))
+    other.txn(then=[other.queue("q").addition(value) for value in "ab"])
+    assert values(other.queue("q")) == ["first", "a", "b"]

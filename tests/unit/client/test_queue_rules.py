@@ -4,6 +4,8 @@ import pytest
 
 from actcd import Client
 from actcd.client.queues.entries import State, state_after
+from actcd.client.queues.layout import END, FIRST, layout_of
+from actcd.client.queues.sections import Sections
 
 
 @pytest.mark.parametrize(
@@ -31,3 +33,9 @@ def test_five_attempts_outlast_an_outage_of_45_seconds():
 def test_wrong_options_are_refused_before_a_job_is_taken(options, error):
     with Client("unix:///absent") as client, pytest.raises(error):
         client.queue("q").take(**options)
+
+
+def test_only_an_event_after_the_last_look_is_news():
+    sections = Sections(layout_of("q", has_priorities=False), 0)
+    sections.note_oldest((FIRST, END), 7)
+    assert [sections.note_event(b"1" * 19, revision, 0) for revision in (7, 8)] == [False, True]
