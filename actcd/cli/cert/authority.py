@@ -55,7 +55,10 @@ class Authority:
         self.until = self._certificate.not_valid_after_utc
 
     def sign(self, holder: Holder, key: bytes, days: int) -> bytes:
-        """Return a certificate for *key*, which expires with the CA at the latest."""
+        """Return a certificate for *key*, which expires with the CA at the latest.
+
+        Peer ports recognize a user's by its extensions (net/tls/chains.py).
+        """
         now, uses = dt.datetime.now(dt.UTC), [ExtendedKeyUsageOID.CLIENT_AUTH]
         until = now + dt.timedelta(days=days) if days <= (self.until - now).days else self.until
         builder = _builder(holder, _read_key(key), until, is_authority=False)

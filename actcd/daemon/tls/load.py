@@ -85,7 +85,7 @@ def _load(config: Config, clients: TlsFiles, peers: TlsFiles, logger: structlog.
     client_urls = _client_urls(config)
     return MemberTls(
         serving(clients, client_log, *client_urls),
-        serving(peers, peer_log, *member.listen_peer_urls),
+        serving(peers._replace(rejects_users=True), peer_log, *member.listen_peer_urls),
         ClientTls(peers._replace(server_name=_domain(config)), peer_log, lazy="peer" in unused_missing_files(config)),
     )
 

@@ -10,12 +10,17 @@ from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
+import structlog
 from cryptography.hazmat.primitives.serialization import Encoding, pkcs12
 
 from actcd.cli.cert import authority
 from actcd.cli.tools.programs import TOOLS, run
+from actcd.config.load import load_file
+from actcd.daemon.process.system import THIS_MACHINE
+from actcd.daemon.tls.load import load_member_tls
 from actcd.daemon.tls.x509 import validity_of
 from tests.e2e.harness import ROOT
+from tests.support import certificates
 from tests.support.pki import Authority
 
 SHIPPED = (ROOT / "deploy/systemd/actcd.yaml").read_text().replace("/etc/actcd/", "installed/")
@@ -83,6 +88,44 @@ def test_strict_verification_accepts_members_and_users_but_no_other_host(cert):
     handshake("127.0.0.1", Path("certs/b.example.org/member.pem"))
     with pytest.raises(ssl.SSLCertVerificationError):
         handshake("b.example.org", ROOTS)
+
+
+def admitting(client, allowed="[]"):
+    """Return the sides of a's listeners that accept the certificate *client*."""
+    side = f"cert-file: {A}, key-file: {A.with_suffix('.key')}, trusted-ca-file: certs/ca.pem, client-cert-auth: true"
+    Path("a.yaml").write_text(
+        "name: a\nmembers: a=https://a.example.org:2380\nlisten-client-urls: https://127.0.0.1:2379\n"
+        f"client-transport-security: {{{side}}}\npeer-transport-security: {{{side}, allowed-cn: {allowed}}}"
+    )
+    tls = load_member_tls(load_file("a.yaml", THIS_MACHINE).config, structlog.get_logger())
+    context, found = ssl.create_default_context(cafile="certs/ca.pem"), []
+    context.load_cert_chain(client, client.with_suffix(".key"))
+    for name in ("clients", "peers"):
+        to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
+        server = getattr(tls, name).context().wrap_bio(to_server, to_client, server_side=True)
+        with suppress(ssl.SSLError):
+            for end in (context.wrap_bio(to_client, to_server, server_hostname="localhost"), server) * 2:
+                with suppress(ssl.SSLWantReadError):
+                    end.do_handshake()
+            found.append(name)
+    return found
+
+
+def test_the_peer_port_rejects_a_user_unless_allowed_cn_names_it(cert):
+    cert("--user", "root")
+    assert admitting(ROOTS) == admitting(ROOTS, "[actcd-peer]") == ["clients"]
+    assert admitting(ROOTS, "[root]") == admitting(A) == ["clients", "peers"]
+
+
+def test_the_peer_port_accepts_another_tools_certificate_that_is_only_for_clients(cert):
+    """A member may show such a one as its client-cert-file."""
+    cert()
+    leaf = certificates.Spec(is_ca=False, usage=("digital_signature",), uses=(certificates.CLIENT,), issuer="key")
+    certificate, key, trusted = certificates.make(certificates.Row("", True, leaf))
+    Path("other.pem").write_bytes(certificate)
+    Path("other.key").write_bytes(key)
+    Path("certs/ca.pem").write_bytes(Path("certs/ca.pem").read_bytes() + trusted)
+    assert admitting(Path("other.pem")) == ["clients", "peers"]
 
 
 @pytest.mark.skipif(not shutil.which("openssl"), reason="openssl is not installed")
@@ -176,7 +219,7 @@ def test_missing_settings_and_another_installed_ca_are_pointed_out(cert):
     shutil.copy(Authority(Path("installed").absolute()).pem, "other.pem")
     Path("actcd.yaml").write_text("members: a=http://a:2380\npeer-transport-security: {trusted-ca-file: other.pem}")
     output = cert()
-    for text in ("named by no setting", "begin with https://", "needs cert-file", "allowed-cn", "has another CA"):
+    for text in ("named by no setting", "begin with https://", "needs cert-file", "has another CA"):
         assert text in output
 
 
