@@ -325,7 +325,7 @@
 #members: []
 # Shortest list of members by which a member is removed.
 #members-min: 3
-# When the listed members bootstrap a new cluster. With never, a loss of all disks does not end in an empty store.
+# When members without data bootstrap a new cluster. With never, a loss of all disks does not end in an empty store.
 #found-cluster: when-all-empty
 # Whether a listed member moves damaged data aside, and gets the data of the others; at most once a day.
 #rebuild-damaged: true

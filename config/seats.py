@@ -15,15 +15,14 @@ if TYPE_CHECKING:
 
 SEATS_MAX: Final = 9
 
+CLUSTER_SOURCES: Final = ("initial-cluster", "discovery", "discovery-endpoints", "discovery-srv")
+"""The other settings from which a new member learns its cluster."""
 EXCLUDED: Final = (
-    "initial-cluster",
+    *CLUSTER_SOURCES,
     "initial-cluster-state",
     "initial-cluster-token",
     "initial-advertise-peer-urls",
-    "discovery",
-    "discovery-endpoints",
     "discovery-token",
-    "discovery-srv",
     "force-new-cluster",
 )
 """Settings that decide what the list decides."""

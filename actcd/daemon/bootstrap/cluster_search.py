@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from actcd.config.validation import validate_bootstrap
 from actcd.daemon.bootstrap.discovery import ClusterDiscoveryError, discover_by_srv, discover_by_token, discovers
+from actcd.daemon.bootstrap.errors import BootstrapError
 from actcd.daemon.bootstrap.existing_cluster import fetch_remote_cluster
 from actcd.daemon.bootstrap.first_contact import ask_others
 from actcd.daemon.bootstrap.founding import consult_extensions
@@ -28,6 +29,11 @@ if TYPE_CHECKING:
     from actcd.daemon.tls.load import MemberTls
     from actcd.daemon.wiring.extension_loader import Extension
     from actcd.net.http_proxy import Proxies
+
+_NEVER_FOUNDS: Final = (
+    "this member has no data, and does not start empty, because found-cluster is never or the list members is empty. "
+    "Restore a backup (docs/recovery.md), or correct that setting for a new cluster"
+)
 
 
 class ClusterSearch:
@@ -74,11 +80,21 @@ class ClusterSearch:
             self._found = ask_others(self.config, self._fetch, self._names, self._cancellation, self._logger)
 
     def ask_services(self, extensions: Sequence[Extension]) -> None:
-        """Register at the discovery service. If no cluster exists yet, *extensions* may supply its first data."""
+        """Register at the discovery service. If no cluster exists yet, *extensions* may supply its first data.
+
+        Raises BootstrapError if the member would start empty, and must not.
+        """
         if self._is_new:
             self.config = discover_by_token(self.config, self._cancellation, self._logger)
             if self._found is None:
                 consult_extensions(self.config, self._directory, extensions, self._given_up, self._logger)
+                if self.config.seats.found_cluster == "never" and self._would_start_empty:
+                    raise BootstrapError(_NEVER_FOUNDS)
+
+    @property
+    def _would_start_empty(self) -> bool:
+        joins = self.config.clustering.initial_cluster_state == "existing"
+        return not joins and not exists(self._directory.wal, PosixFileSystem())
 
     def completed(self, env: BootstrapEnv) -> BootstrapEnv:
         """Return *env* with the cluster that was found, the functions that reach other members, and *given_up*."""
