@@ -165,10 +165,8 @@ class ExtensionRoutes(NamedTuple):
         """
         if not self.pages:
             return None
+        path = self._declared(path)
         number = self.pages.get(path)
-        while number is None and len(path) > 1:
-            path = path.rstrip("/").rpartition("/")[0] + "/"
-            number = self.pages.get(path)
         if number is None or self.backend is None:
             return None
         backend, found = self.backend, number
@@ -180,6 +178,16 @@ class ExtensionRoutes(NamedTuple):
             _admit(node, _Visit(request), path in self.closed, then, partial(refuse, responder))
 
         return handle
+
+    def needs_login(self, rules: AuthRules, path: str) -> bool:
+        """Whether the page at *path* serves only users."""
+        return rules.enabled and self._declared(path) in self.closed
+
+    def _declared(self, path: str) -> str:
+        """Return the nearest path of a page that includes *path*, or else the root."""
+        while path not in self.pages and len(path) > 1:
+            path = path.rstrip("/").rpartition("/")[0] + "/"
+        return path
 
     def for_extensions(self) -> ExtensionRoutes:
         """Return the additions for the listener that extensions call: only guards and the observation of calls."""

@@ -20,7 +20,15 @@ from actcd.services.http.access_control import (
     unknown_host,
 )
 from actcd.services.http.clean_path import clean_path, redirect
-from actcd.services.http.origins import is_allowed, is_from_own_page, refuse_origin, without_foreign_cookies
+from actcd.services.http.origins import (
+    is_allowed,
+    is_from_own_page,
+    may_be_rebound,
+    refuse_host,
+    refuse_origin,
+    without_foreign_cookies,
+)
+from actcd.services.http.requests import TRACE_PAGES
 from actcd.services.http.status import StatusHandler
 
 if TYPE_CHECKING:
@@ -79,7 +87,15 @@ class ClientHttp:
 
     def _page(self, request: HttpRequest, responder: HttpResponder) -> None:
         page = self._additions.page(self._node, request.path, is_local=self._options.is_local)
-        (page or self._pages.handle)(request, responder)
+        shows_data = page is not None or request.path in TRACE_PAGES
+        if (
+            shows_data
+            and may_be_rebound(request, self._options.own_names)
+            and not self._additions.needs_login(self._node.auth, request.path)  # another site has no token
+        ):
+            refuse_host(request, responder)
+        else:
+            (page or self._pages.handle)(request, responder)
 
     def _relies_on_certificate(self, request: HttpRequest) -> bool:
         """Whether the client relies on its certificate for authentication, which the gateway ignores."""

@@ -1,7 +1,8 @@
 """Refuses the requests of web pages, unless `cors` names their origin, or the listener itself has served them.
 
 A browser sends requests for every page that it shows, also to localhost. It adds the header Origin to each request that
-can change something, or whose response another site could read. Requests without that header are served.
+can change something, or whose response another site could read. Requests without that header are served,
+except that pages with data require a known host name: a GET has no Origin if the site has pointed its name here.
 """
 
 from __future__ import annotations
@@ -52,6 +53,22 @@ def is_own_host(host: str, own_names: Container[str]) -> bool:
     except ValueError:
         return False
     return True
+
+
+def may_be_rebound(request: HttpRequest, own_names: Container[str]) -> bool:
+    """Whether the request may be from a site that has pointed its name at this address."""
+    host = host_in(request)
+    fits_browser = bool(host) and (request.method in {"GET", "HEAD"} or "origin" in request.headers)
+    return fits_browser and not request.secure and not is_own_host(host, own_names)
+
+
+def refuse_host(request: HttpRequest, responder: HttpResponder) -> None:
+    host = host_in(request)
+    text = (
+        f"{host} is not a name of this member, and any site could point such a name at it.\n"
+        f"Use TLS or an address, or add the name to the member's settings: host-whitelist: '*,{host}'\n"
+    )
+    responder.reply(421, PLAIN, text.encode(errors="replace"))
 
 
 def refuse_origin(request: HttpRequest, responder: HttpResponder) -> None:

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     LogLines = Callable[[], Sequence[LogLine]]
     """Returns the newest lines of the log, oldest first."""
 
+TRACE_PAGES: Final = ("/debug/requests", "/debug/events")
 LOCAL: Final = frozenset(("127.0.0.1", "::1", "localhost"))
 HTML: Final = (("content-type", "text/html; charset=utf-8"), ("x-content-type-options", "nosniff"))
 WAITING_MAX: Final = 100
@@ -70,7 +71,7 @@ class TraceHandler:
 
     def find(self, path: str) -> Callable[[HttpRequest, HttpResponder], None] | None:
         """Return the handler of *path*, or None."""
-        page = {"/debug/requests": self._requests, "/debug/events": self._events}.get(path)
+        page = dict(zip(TRACE_PAGES, (self._requests, self._events), strict=True)).get(path)
         return None if page is None else lambda request, responder: localhost_only(page, request, responder)
 
     def _requests(self, _request: HttpRequest, responder: HttpResponder) -> None:

@@ -411,7 +411,7 @@ def test_pages_of_other_sites_have_no_access(browser: Any, tmp_path: Path, elsew
 def test_a_rebound_name_gets_no_page(browser: Any, server: Server) -> None:
     """For the browser, it would be a page of the console."""
     with visiting(browser, f"http://evil.example:{server.client_port}/console") as page:
-        expect(page.get_by_text("evil.example is not a name of this console")).to_be_visible()
+        expect(page.get_by_text("evil.example is not a name of this member")).to_be_visible()
 
 
 CALLS: Final = """async url => {

@@ -18,7 +18,7 @@ from actcd.core.metrics import Distribution, Sample
 from actcd.core.seats.failing_extensions import FailingExtension
 from actcd.daemon.listeners.engines import http_options
 from actcd.extension import PageRequest
-from actcd.extensions.console.access import IDLE_S, Denied, Sessions, check_origin
+from actcd.extensions.console.access import IDLE_S, Denied, Sessions, check_reach
 from actcd.extensions.console.actor import ASSETS
 from actcd.extensions.console.advice import notices
 from actcd.extensions.console.calls import CHANGES, READS, find_call
@@ -45,29 +45,14 @@ def visit(
     return PageRequest(1, request._replace(**changed), ANONYMOUS, rules, is_local)
 
 
-@pytest.mark.parametrize("host", ["localhost:2379", "127.0.0.1:2379", "[::1]:2379", "192.0.2.7", "etcd1.example.com"])
-def test_trusted_host_names(host: str) -> None:
-    """An address cannot be rebound, and names in the configuration are trusted."""
-    check_origin(visit({"host": host}), {"etcd1.example.com"})
-
-
-@pytest.mark.parametrize("host", ["evil.example:2379", "127.0.0.1.evil.example", "localhost.evil.example:2379", ""])
-def test_a_rebound_name_is_rejected(host: str) -> None:
-    """Its pages would have the permissions of this machine's user."""
-    with pytest.raises(Denied) as denied:
-        check_origin(visit({"host": host}), ())
-    assert denied.value.status == 421
-    check_origin(visit({"host": host}, secure=True), ())  # its certificate would not match
-
-
 def test_remote_access_needs_authentication() -> None:
     """The error says how to enable it there."""
     host = {"host": "192.0.2.7:2379"}
     with pytest.raises(Denied, match=r"(?s)off at this address.*authentication.*certificates") as denied:
-        check_origin(visit(host, is_local=False), ())
+        check_reach(visit(host, is_local=False))
     assert denied.value.status == 403
-    check_origin(visit(host, is_local=False, rules=ANN), ())
-    check_origin(visit(host, is_local=False, common_name="ann", secure=True), ())
+    check_reach(visit(host, is_local=False, rules=ANN))
+    check_reach(visit(host, is_local=False, common_name="ann", secure=True))
 
 
 @pytest.mark.parametrize(

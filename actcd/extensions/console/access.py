@@ -1,8 +1,7 @@
-"""Access control of the console: checks of the origin, and sessions.
+"""Access control of the console: who may open it, and sessions.
 
-A browser sends requests on behalf of every page that it shows.  Therefore a request must come from the console's own
-page, and its host name must be an address or a configured name, which prevents DNS rebinding.  If other machines can
-reach the listener, the user must be authenticated, too.  Independent of the contents of the console.
+If other machines can reach the listener, the user must be authenticated.  The listener itself refuses other sites and
+unknown host names (services/http/origins.py).  Independent of the contents of the console.
 """
 
 from __future__ import annotations
@@ -11,11 +10,8 @@ import os
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.extension import ANONYMOUS, AuthInfo
-from actcd.services.http.origins import is_own_host
 
 if TYPE_CHECKING:
-    from collections.abc import Container
-
     from actcd.extension import AuthRules, PageRequest
 
 IDLE_S: Final = 3600.0
@@ -45,15 +41,9 @@ class Denied(Exception):
         self.status = status
 
 
-def check_origin(asked: PageRequest, hosts: Container[str]) -> None:
-    """Reject requests that may be from pages of other sites, and unauthenticated ones from other machines.
-
-    Raises Denied.
-    """
-    request = asked.request
-    if not request.secure and not is_own_host(asked.host, hosts):
-        raise Denied(421, f"{asked.host} is not a name of this console. If it should be, add it to the option hosts.\n")
-    if not (asked.is_local or asked.rules.enabled or request.common_name is not None):
+def check_reach(asked: PageRequest) -> None:
+    """Raise Denied if other machines could use the console without authentication."""
+    if not (asked.is_local or asked.rules.enabled or asked.request.common_name is not None):
         raise Denied(403, OFF)
 
 

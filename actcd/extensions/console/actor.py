@@ -32,7 +32,7 @@ from actcd.extension import (
     StreamMessage,
     WatchUpdate,
 )
-from actcd.extensions.console.access import Denied, Sessions, check_origin
+from actcd.extensions.console.access import Denied, Sessions, check_reach
 from actcd.extensions.console.archived_history import ArchivedHistory
 from actcd.extensions.console.calls import as_json, filled, find_call
 from actcd.extensions.console.leases import Leases
@@ -82,8 +82,7 @@ class ConsoleOptions:
     changes: bool = False
     """Whether the page can change anything."""
     hosts: tuple[str, ...] = field(default=(), compare=False)
-    """Host names under which browsers can open the console, besides localhost and addresses.  With TLS any name
-    works."""
+    """Host names under which browsers can open the console, besides the member's own.  With TLS any name works."""
     trusted_ca_file: Annotated[str, Input.READ_PATH] = ""
     """This and the next two are used for https:// client URLs of other members."""
     cert_file: Annotated[str, Input.READ_PATH] = ""
@@ -115,7 +114,6 @@ class ConsoleActor(ExtensionActor):
         """Load the files of the pages, and start the history."""
         options: ConsoleOptions = self.node.options
         self._assets = {path.name: path.read_bytes() for path in ASSETS.iterdir() if path.suffix in TYPES}
-        self._hosts = frozenset(options.hosts)
         self._changes = options.changes
         self._sessions = Sessions(f"actcd-console-{self.node.member_id:x}")
         self._pending = PendingRequests(self.node)
@@ -174,7 +172,7 @@ class ConsoleActor(ExtensionActor):
     async def _serve(self, asked: PageRequest) -> None:
         headers = [*HEADERS]
         try:
-            check_origin(asked, self._hosts)
+            check_reach(asked)
             _, _, path = asked.request.path.removeprefix("/console").partition("/")
             if path.startswith("api/"):
                 answer = dict(await self._answer(asked, path.removeprefix("api/")))
