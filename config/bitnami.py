@@ -19,10 +19,13 @@ if TYPE_CHECKING:
 PASSWORD: Final = "ETCD_ROOT_PASSWORD"  # noqa: S105 - the name of a variable
 PASSWORD_IN_VARIABLE: Final = f"${PASSWORD}"
 """Takes the place of the password's file in the configuration."""
+NO_PASSWORD: Final = "(none)"  # noqa: S105
+"""Takes that place if a password is needed and missing. The member then serves only if authentication is on."""
 CONFIG_FILE: Final = "/opt/bitnami/etcd/conf/etcd.yaml"
 
 _PASSWORD_FILE: Final = f"{PASSWORD}_FILE"
 _ALLOW_NONE: Final = "ALLOW_NONE_AUTHENTICATION"
+ADVICE: Final = f"put one into {PASSWORD}, or set {_ALLOW_NONE}=yes"
 _UNSUPPORTED: Final = {
     "ETCD_START_FROM_SNAPSHOT": "run `etcdutl snapshot restore FILE --data-dir /bitnami/etcd/data` once instead",
     "ETCD_DISASTER_RECOVERY": "an archive with restore-on-start takes its place (docs/archive.md)",
@@ -78,6 +81,11 @@ def etcd_variables(environ: Mapping[str, str], config_file: str) -> dict[str, st
     return found
 
 
+def allows_none(environ: Mapping[str, str]) -> bool:
+    """Return whether the variables allow a member without authentication."""
+    return is_yes(environ.get(_ALLOW_NONE, ""))
+
+
 def faults_without_password(environ: Mapping[str, str], *, has_default_address: bool) -> Iterator[Fault]:
     """Yield the faults of a member without a password: the variables that ask for one, or else the image's address."""
     for name, text in environ.items():
@@ -85,10 +93,10 @@ def faults_without_password(environ: Mapping[str, str], *, has_default_address: 
             rule = f"{meant} is written as {name!a}, so anybody could write: remove the characters around the name"
             yield Fault(meant, None, rule)
             return
-    if is_yes(environ.get(_ALLOW_NONE, "")):
+    if allows_none(environ):
         return
     asking = [name for name in environ if name == _ALLOW_NONE or _resembles_password(name)]
-    advice = f"root has no password, so anybody could write: put one into {PASSWORD}, or set {_ALLOW_NONE}=yes"
+    advice = f"root has no password, so anybody could write: {ADVICE}"
     for name in asking:
         yield Fault(name, None, f"{name} is set, but {advice}")
     if has_default_address and not asking:

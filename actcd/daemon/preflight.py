@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, NamedTuple
 import structlog
 
 from actcd.config.auth import parse_token_options
-from actcd.config.schema import NO_PASSWORD_FILE
 from actcd.config.tls import clients_side, peers_side
 from actcd.config.validation import validate_bootstrap
 from actcd.core.apply.auth import ENABLED_KEY
@@ -114,8 +113,8 @@ def _data_faults(loaded: Loaded) -> Iterator[str]:
             yield from map(str, validate_bootstrap(config, resolve))
         if not config.seats.members and not config.unsafe.force_new_cluster:  # a seat with a mark waits in its lobby
             expect_not_diverged(member, DISK)
-        if config.own.initial_root_password_file == NO_PASSWORD_FILE and _stays_open(config, member / "db"):
-            yield STAYS_OPEN
+        if (refusal := STAYS_OPEN.get(config.own.initial_root_password_file)) and _stays_open(config, member / "db"):
+            yield refusal
     except (DataDirectoryError, BootstrapError, OSError) as refused:
         yield str(refused)
 

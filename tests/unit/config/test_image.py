@@ -7,7 +7,7 @@ from actcd.config.errors import ConfigError
 from actcd.config.flags import read_flags
 from actcd.config.image import Container
 from actcd.config.load import SystemInfo, load, load_file
-from actcd.daemon.bootstrap.root_password import read_root_password
+from actcd.daemon.bootstrap.root_password import STAYS_OPEN, read_root_password
 
 ADDRESS = "--listen-client-urls=http://0.0.0.0:2379"
 OPEN = "ALLOW_NONE_AUTHENTICATION=yes"
@@ -86,6 +86,22 @@ def test_the_default_address_is_refused_without_a_password(words):
 def test_a_password_a_permission_or_an_address_of_the_user_lets_it_start(words):
     files = {"f": "listen-client-urls: http://0.0.0.0:2379", "yes": "yes\n"}
     assert loaded(words, files=files).config.member.listen_client_urls[0].host == "0.0.0.0"
+
+
+@pytest.mark.parametrize(
+    ("words", "files"),
+    [
+        ("", {"/var/lib/actcd/member": ""}),
+        (f"ALLOW_NONE_AUTHENTICATION=no {ADDRESS}", {"/var/lib/actcd/member": ""}),
+        ("--initial-cluster-state=existing", {}),
+        ("--name=a --members=a=http://a:2380", {}),
+    ],
+)
+def test_a_member_that_may_have_authentication_is_refused_only_if_that_is_off(words, files):
+    """InitialRootActor decides, as for an empty initial-root-password-file."""
+    config = loaded(words, files=files).config
+    assert not read_root_password(config)
+    assert OPEN in STAYS_OPEN[config.own.initial_root_password_file]
 
 
 def test_the_password_counts_beside_a_file_and_a_reload_finds_no_change(monkeypatch):
