@@ -32,6 +32,7 @@ from actcd.daemon.embedded_settings import (
     actor_classes,
     path_setting,
     plain_settings,
+    starting_anew,
     with_absolute_paths,
 )
 from actcd.daemon.logging.logger import make_logger
@@ -241,6 +242,7 @@ class Node(ManagedServer):
 
     def settings(self) -> dict[str, object]:
         """Return the contents of its configuration file.  Raises ConfigError."""
+        given = plain_settings(self._settings)
         return {
             "name": self.name,
             "data-dir": self._data_dir_setting,
@@ -250,7 +252,7 @@ class Node(ManagedServer):
             "initial-advertise-peer-urls": self.peer_url,
             "initial-cluster": self._initial_cluster or f"{self.name}={self.peer_url}",
             **QUICK,
-            **plain_settings(self._settings),
+            **(given if self._temporary is None else starting_anew(given)),
         }
 
     def start(self, timeout_s: float = READY_TIMEOUT_S) -> Self:

@@ -9,11 +9,13 @@ import re
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from actcd.config.errors import ConfigError, Fault
 from actcd.config.validation import NOT_FILES
 from actcd.inputs.paths import forced, path_fault, read_data_path
+
+_BACKUP: Final = "actcd.extensions.backup:BackupActor"
 
 
 def plain_settings(settings: Mapping[str, object]) -> dict[str, object]:
@@ -24,6 +26,16 @@ def plain_settings(settings: Mapping[str, object]) -> dict[str, object]:
             plain[key] = json.loads(json.dumps(value, default=_plain))
         except (TypeError, ValueError) as error:
             raise ConfigError((Fault(key, None, f"{key}: {error}"),)) from None
+    return plain
+
+
+def starting_anew(plain: dict[str, Any]) -> dict[str, object]:
+    """Return *plain* settings for a temporary node, which is meant to start empty beside its earlier snapshots."""
+    entries = plain.get("extensions")
+    for entry in entries if isinstance(entries, list) else ():
+        if isinstance(entry, dict) and entry.get("actor") == _BACKUP and isinstance(entry.get("options"), dict):
+            entry["options"].pop("start_anew", None)
+            entry["options"]["start-anew"] = True
     return plain
 
 
