@@ -7,7 +7,7 @@ imagePullSecrets: []
 replicas: 3
 
 # In a rolling upgrade, a new pod runs this long before the next one stops. It must cover the time for which the
-# cluster's DNS caches a pod's old address. Evictions ignore it, and so does Kubernetes before 1.34.
+# cluster's DNS caches a pod's old address. Evictions ignore it.
 minReadySeconds: 30
 
 # Settings of actcd.sample.yaml, merged over the chart's. A change restarts the pods one at a time, except for limits,

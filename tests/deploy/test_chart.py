@@ -554,6 +554,12 @@ def test_the_dashboard_of_a_release_selects_its_pods():
     assert dashboard["panels"] == json.loads((CHART / "dashboards/actcd.json").read_text())["panels"]
 
 
+@pytest.mark.parametrize(("version", "is_refused"), [("1.33.9", True), ("1.34.0-eks-1", False)])
+def test_the_chart_needs_a_kubernetes_that_pauses_between_restarts(version, is_refused):
+    done = run("helm", "template", CHART, f"--set={REQUIRED}", f"--kube-version={version}", check=False)
+    assert ("kubeVersion" in done.stderr) == bool(done.returncode) == is_refused
+
+
 def test_helm_has_no_objections():
     run("helm", "lint", "--strict", CHART, f"--set={REQUIRED},{EVERYTHING}")
 
