@@ -4,7 +4,8 @@ It is above any that a client can have seen, and the earlier ones count as compa
 of skipping changes, and the next holder of a lock gets a higher fencing token.
 
 A backup does not show how far its cluster went on, nor whether it was restored before. Only a clock orders two restores
-that know nothing of each other. But members that restore separately must get equal stores, so they cannot use theirs.
+that know nothing of each other. But members that restore separately must get equal stores, so they cannot use theirs:
+with a snapshot, the operator passes on the number from one clock, and an archive has the revisions of earlier restores.
 """
 
 from __future__ import annotations
@@ -27,7 +28,8 @@ def clock_revision(now_s: float) -> int:
 def revision_after_restore(backup_revision: int, seen_revision: int, now_s: float | None) -> int:
     """Return the first revision of a restored store.
 
-    *seen_revision* is the highest that is known of the replaced cluster. *now_s* is None if several members restore.
+    *seen_revision* is the highest that is known of the replaced cluster. *now_s* is None for several members
+    that restore an archive.
     """
     known = max(backup_revision, seen_revision)
     if now_s is not None and clock_revision(now_s) > known:

@@ -37,10 +37,11 @@ def how_to_restore(founding: Founding, tool: str, source: str, same_flags: str =
     if founding.member_count == 1:
         return f"To restore it, empty {folders_to_empty(founding)} and run `{command}`"
     command = f"{command} {same_flags}".rstrip()
+    same_bump = ", and with the --bump-revision that the first attempt names" if tool == "snapshot" else ""
     return (
         f"To restore it, stop all members, empty {folders_to_empty(founding)} and run `{command}` on each member with "
-        "its own name. Start none before all are restored. If most members still have their data, start those "
-        "instead, and replace this one by `actcd member remove` and `actcd member add`"
+        f"its own name{same_bump}. Start none before all are restored. If most members still have their data, start "
+        "those instead, and replace this one by `actcd member remove` and `actcd member add`"
     )
 
 

@@ -75,7 +75,8 @@ def restore(members, snapshot, copy):
         member.kill()
         shutil.rmtree(member.data_dir)
         names = ("name", "data-dir", "initial-cluster", "initial-advertise-peer-urls")
-        run("snapshot", "restore", snapshot, *(f"--{name}={member.config()[name]}" for name in names))
+        flags = (f"--{name}={member.config()[name]}" for name in names)
+        run("snapshot", "restore", snapshot, "--bump-revision=1000000000", *flags)
     copy.delete("/fence")  # the mirror's step for a restore of its source. A running mirror could write it again
     for member in members:
         member.launch()

@@ -24,6 +24,7 @@ def restore_by_hand(seat, snapshot, cluster=()):
     members = ",".join(f"{each.name}={each.peer_url}" for each in cluster or [seat])
     flags = f"--initial-cluster={members}", f"--initial-advertise-peer-urls={seat.peer_url}"
     flags += f"--name={seat.name}", f"--data-dir={seat.data_dir}"
+    flags += ("--bump-revision=1000000000",) * (len(cluster) > 1)
     assert run_command(["snapshot", "restore", str(snapshot), *flags], {}).returncode == 0
 
 

@@ -43,7 +43,8 @@ def members(tmp_path):
 
 def restore(member, path, *flags):
     done = run_actcd(
-        *("snapshot", "restore", str(path), f"--data-dir={member.data_dir}", f"--name={member.name}", *flags),
+        *("snapshot", "restore", str(path), f"--data-dir={member.data_dir}", f"--name={member.name}"),
+        *(flags or [f"--bump-revision={RAISED}"]),
         *(
             f"--initial-advertise-peer-urls={member.peer_url}",
             f"--initial-cluster={member.settings['initial-cluster']}",

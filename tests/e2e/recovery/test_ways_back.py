@@ -1,5 +1,6 @@
 """Each way in which a store goes back, as a watch, a lock, a webhook and the gRPC proxy see it."""
 
+import re
 import shutil
 from contextlib import ExitStack, closing
 from functools import partial
@@ -123,7 +124,17 @@ def snapshot_restore(scene, *flags, names="a", times=1):
     scene.save()
     for _ in range(times):
         scene.use()
-        scene.restore("snapshot", "restore", scene.snapshot, *flags)
+        scene.restore("snapshot", "restore", scene.snapshot, *flags, *named_bump(scene))
+
+
+def named_bump(scene):
+    """Return the flag that a first attempt names for several members."""
+    if len(scene.members) == 1:
+        return []
+    config = scene.members[0].config()
+    flags = [f"--{name}={config[name]}" for name in ("name", "initial-cluster", "initial-advertise-peer-urls")]
+    refused = run_command(["snapshot", "restore", str(scene.snapshot), f"--data-dir={scene.snapshot}.new", *flags], {})
+    return re.findall(r"--bump-revision=\d+", refused.stderr)
 
 
 def outrun_archive(scene):
@@ -200,7 +211,7 @@ def row(name, go_back, *, rises=True, marks=()):
 SLOW = pytest.mark.extended
 WAYS = [
     row("snapshot restore, twice", partial(snapshot_restore, times=2)),
-    row("snapshot restore of three members", partial(snapshot_restore, names="abc")),
+    row("snapshot restore of three members, twice", partial(snapshot_restore, names="abc", times=2)),
     row("archive restore", archive_restore, marks=SLOW),
     row("restore-on-start", restore_on_start),
     row("cluster restore, twice", partial(cluster_restore, names="a", times=2)),

@@ -57,7 +57,7 @@ def etcds(tmp_path):
 
     def make(cluster="3.7.0", storage="3.7.0", members=ALONE, requests=(b"",), unapplied=0, received=False):
         data = tmp_path / "data"
-        assert restore_to(data, make_snapshot(tmp_path), f"--initial-cluster={members}") == 0
+        assert restore_to(data, make_snapshot(tmp_path), f"--initial-cluster={members}", "--bump-revision=1000") == 0
         first = log_of(data).snapshot.metadata
         wal, _ = WriteAheadLog.open(data / "member" / "wal", DISK, (first.index, first.term))
         with closing(wal):

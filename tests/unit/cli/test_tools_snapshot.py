@@ -142,10 +142,9 @@ def test_a_restored_directory_is_complete(snapshot: Path, tmp_path: Path, capsys
     cluster = "a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3"
     arguments = ["restore", str(snapshot), f"--data-dir={data_dir}", f"--wal-dir={wal_dir}", "--name=b"]
     urls = "--initial-advertise-peer-urls=http://127.0.0.1:2"
-    assert run([*arguments, f"--initial-cluster={cluster}", urls]) == 0
+    assert run([*arguments, f"--initial-cluster={cluster}", urls, "--bump-revision=1000000000"]) == 0
     printed = capsys.readouterr()
     assert "2 keys, 0 leases, revision 1000000003" in printed.out
-    assert "restore every member with --bump-revision=" in printed.err
     assert valid_snapshots(wal_dir, PosixFileSystem()) == {(0, 0), (3, 1)}
     assert [path.name for path in (data_dir / "member" / "snap").iterdir()] == [
         "0000000000000001-0000000000000003.snap"
@@ -158,12 +157,31 @@ def test_a_restored_directory_is_complete(snapshot: Path, tmp_path: Path, capsys
     assert sorted(names) == ["a", "b", "c"]
 
 
+TWO_MEMBERS = "--initial-cluster=default=http://localhost:2380,b=http://b:1"
+
+
+@pytest.mark.parametrize(("elapsed_s", "revision"), [(70, 7_000_000), (71, 7_100_000)])
+def test_several_members_get_a_number_by_which_each_restore_rises_above_the_last(
+    snapshot, tmp_path, monkeypatch, capsys, elapsed_s, revision
+):
+    monkeypatch.setattr("actcd.cli.data.restore.time", SimpleNamespace(time=lambda: EPOCH_S + elapsed_s))
+    words, flag = (
+        ["restore", str(snapshot), f"--data-dir={tmp_path / 'data'}", TWO_MEMBERS],
+        f"--bump-revision={revision - 3}",
+    )
+    assert run(words) == EXIT_FAILED
+    assert f"{flag}," in capsys.readouterr().err
+    assert run([*words, flag]) == 0
+    assert f"revision {revision}\n" in capsys.readouterr().out
+
+
 @pytest.mark.parametrize(
     ("name", "flags", "revision"),
     [
         ("actcd", "", 7_000_000),
         ("actcd", "--mark-compacted", 7_000_000),
-        ("actcd", "--initial-cluster=default=http://localhost:2380,b=http://b:1", 1_000_000_003),
+        ("actcd", f"{TWO_MEMBERS} --bump-revision=0", 3),
+        ("etcdutl", TWO_MEMBERS, 3),
         ("actcd", "--bump-revision=5", 8),
         ("actcd", "--bump-revision=5 --mark-compacted", 8),
         ("actcd", "--bump-revision=0", 3),

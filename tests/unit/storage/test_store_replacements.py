@@ -223,12 +223,13 @@ def install_at_the_start(member: Path, scratch: Path) -> Case:
     return Case(member, partial(started, member), found, NEW, NEW)
 
 
-def restore(member: Path, scratch: Path, *more: str) -> Case:
+def restore(member: Path, scratch: Path, bump: int = 0) -> Case:
     """`actcd snapshot restore`. The old state is a folder without data."""
     leaders(member, scratch)
     folder = member.with_name("restored")
     folder.mkdir()
-    arguments = ["restore", str(scratch), "--skip-hash-check=true", f"--data-dir={folder / 'data'}", "--name=a", *more]
+    arguments = ["restore", str(scratch), "--skip-hash-check=true", f"--data-dir={folder / 'data'}", "--name=a"]
+    arguments += [f"--bump-revision={bump}"]
     urls = [f"--initial-cluster={CLUSTER}", f"--initial-advertise-peer-urls={URLS}"]
 
     def start(left: Path) -> Found:
@@ -243,7 +244,7 @@ def restore(member: Path, scratch: Path, *more: str) -> Case:
 
 def restore_with_later_revisions(member: Path, scratch: Path) -> Case:
     """`actcd snapshot restore` with raised revisions, which takes more steps."""
-    return restore(member, scratch, "--bump-revision=1000", "--mark-compacted")
+    return restore(member, scratch, 1000)
 
 
 def derive_the_index(member: Path, _scratch: Path) -> Case:
