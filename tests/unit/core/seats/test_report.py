@@ -26,19 +26,20 @@ OF_PREVIOUS_RELEASE = json.loads("""{
     "is_disk_full": false, "replaced": [76, 75], "process_id": 18446744073709551615,
     "archives": [{"url": "/b", "lag_s": 1, "is_writer": true, "is_failing": false, "needs_choice": false}],
     "certificates": [{"setting": "cert-file", "since_s": 1, "until_s": 2}],
-    "version": "0.9.0", "commit": "bc0c4c1c", "shares_restore": false, "is_copy": true, "vote": "b",
-    "free_bytes": 30, "files_bytes": 20, "store_bytes": 10, "file_refusal": "c", "keeps_history": true,
-    "failing_extensions": [{"name": "A", "state": "running", "restarts": 1}], "source": "d"
+    "version": "0.10.0", "commit": "5be76b3c", "shares_restore": false, "is_copy": true, "vote": "b",
+    "free_bytes": 30, "files_bytes": 20, "needed_bytes": 10, "file_refusal": "c", "keeps_history": true,
+    "failing_extensions": [{"name": "A", "state": "running", "restarts": 1}], "source": "d", "backup": "e",
+    "extensions": null, "unsettled_extensions": ["A"]
 }""")
-SHARED_FIELDS = sorted(OF_PREVIOUS_RELEASE.keys() - {"store_bytes"})
+SHARED_FIELDS = sorted(OF_PREVIOUS_RELEASE)
 REPORT = Report(
     name="a",
     listed=(seat("a"), seat("b")),
     state=State.MEMBER,
     id=97,
     release="3.7.4",
-    version="0.9.0",
-    commit="bc0c4c1c",
+    version="0.10.0",
+    commit="5be76b3c",
     process_id=(1 << 64) - 1,
     note="ä",
     waiting="b",
@@ -59,6 +60,9 @@ REPORT = Report(
     is_full=True,
     free_bytes=30,
     files_bytes=20,
+    needed_bytes=10,
+    backup="e",
+    unsettled_extensions=("A",),
     file_refusal="c",
     certificates=(Expiry("cert-file", 1, 2),),
     archives=(ArchiveState("/b", 1, is_writer=True, is_failing=False, needs_choice=False),),
@@ -77,11 +81,11 @@ def without(name):
 def test_the_previous_release_and_this_one_write_the_same_fields():
     assert answer_to(OF_PREVIOUS_RELEASE) == REPORT
     written = json.loads(encode_report(REPORT))
-    assert {name: written[name] for name in SHARED_FIELDS} == without("store_bytes")
+    assert {name: written[name] for name in SHARED_FIELDS} == OF_PREVIOUS_RELEASE
 
 
 def test_new_fields_are_read_and_unknown_ones_ignored():
-    report = REPORT._replace(needed_bytes=5, backup="e", extensions=(ExtensionDigest("A", "entry", "module"),))
+    report = REPORT._replace(extensions=(ExtensionDigest("A", "entry", "module"),))
     assert answer_to(json.loads(encode_report(report)) | {"newer": 1}) == report
 
 
