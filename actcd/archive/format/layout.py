@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 
 FORMAT = 1
 """Version of an archive, and of segments that are not encrypted. Readers reject newer ones."""
-ENCRYPTED_FORMAT = 2
+ENCRYPTED_FORMAT = 3
+"""Version of encrypted segments. Those of version 2 show the digests of their content, and their checkpoints."""
 MAGIC = b"actcdseg"
 BLOCK_SIZE_BYTES = 1 << 20
 """A block of rows ends when its keys and values have this size."""

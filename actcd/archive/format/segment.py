@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from functools import cached_property
 from hashlib import sha256
 from itertools import accumulate
 from typing import TYPE_CHECKING, Any
@@ -78,9 +79,10 @@ class Segment:
             raise self._damaged("its end is not that of a segment: it is cut off, or no segment")
         try:
             directory: dict[str, Any] = json.loads(self._content(Block(at, length, crc)))
-            if directory["format"] > ENCRYPTED_FORMAT:
+            self.format: int = directory["format"]
+            if self.format > ENCRYPTED_FORMAT:
                 raise DamagedSegment(
-                    f"{name} has format {directory['format']}, and this actcd reads up to {ENCRYPTED_FORMAT}: use a "
+                    f"{name} has format {self.format}, and this actcd reads up to {ENCRYPTED_FORMAT}: use a "
                     "newer version"
                 )
             self.first_revision: int = directory["first_revision"]
@@ -89,7 +91,8 @@ class Segment:
             self.compact_revision: int = directory["compact_revision"]
             """The source's compact revision when a base was read; 0 in changes."""
             self.row_count: int = directory["row_count"]
-            self.checkpoints = tuple(Checkpoint(*each) for each in directory["checkpoints"])
+            self._checkpoints = tuple(Checkpoint(*each) for each in directory["checkpoints"])
+            self._checkpoint_blocks = _blocks(directory.get("secret_checkpoints", ()))
             self.clock_jumps = tuple(ClockJump(*each) for each in directory["clock_jumps"])
             self.compactions = tuple(Compaction(*each) for each in directory.get("compactions", ()))
             self.late = tuple(LateChanges(*each) for each in directory["late"])
@@ -186,6 +189,12 @@ class Segment:
         return self.digests(max(revision - WINDOW, self.compact_revision) + 1, revision)
 
     # -- everything else ---------------------------------------------------------------------------------------------
+
+    @cached_property
+    def checkpoints(self) -> tuple[Checkpoint, ...]:
+        """The hashes of the source. Those of an encrypted base need a key."""
+        secret = (each for block in self._checkpoint_blocks for each in json.loads(self._secret(block)))
+        return (*self._checkpoints, *(Checkpoint(*each) for each in secret))
 
     @property
     def buckets(self) -> Mapping[str, Sequence[tuple[bytes, bytes]]]:

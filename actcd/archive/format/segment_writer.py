@@ -11,7 +11,7 @@ from hashlib import sha256
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.archive.format import layout
-from actcd.archive.format.digests import Digester
+from actcd.archive.format.digests import CONTENT, SHAPE, Digester, halves
 from actcd.archive.format.layout import Block, Row, Stamp, encode_array, encode_list, encode_pairs, encode_rows
 from actcd.core import crc32c
 from actcd.core.mvcc.record import key_of
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from actcd.archive.format.digests import Digests
     from actcd.archive.format.encryption import Recipients
     from actcd.archive.format.layout import Checkpoint, ClockJump, Compaction, LateChanges, Lease
+    from actcd.archive.format.segment import Segment
 
 KEYS_BLOCK_SIZE_BYTES = 64 << 10
 """Size of the keys in a block of the index. One is read for each lookup."""
@@ -57,14 +58,16 @@ class SegmentWriter:
     ) -> None:
         """Begin a segment. *compact_revision* is the source's in a base, and 0 in changes.
 
-        *first_revision* is the first one that the segment covers: by default, that of its first row. Keys, values and
-        the other buckets are encrypted to *recipients*.
+        *first_revision* is the first one that the segment covers: by default, that of its first row. Keys, values,
+        checkpoints and the other buckets are encrypted to *recipients*.
         """
         self.stamp = Stamp()
         """Can be set until the segment is finished."""
         self._recipients = recipients
         self._encrypted = recipients.fingerprint if recipients else ""
-        self._digester = Digester()
+        self._format = layout.ENCRYPTED_FORMAT if recipients else layout.FORMAT
+        self._half = SHAPE if recipients else CONTENT
+        self._digester = Digester(self._half)
         self._digests: list[tuple[int, int]] = []
         self._digest_blocks: list[Block] = []
         _, self._compress = layout.codecs()
@@ -115,16 +118,20 @@ class SegmentWriter:
                 self._end_rows()
 
     def add_digests(self, digests: Digests) -> None:
-        """Add the digests of revisions before the first row, or of rows that were added in encrypted form."""
-        self._add_digests(sorted(digests.items()))
+        """Add the digests of revisions before the first row, as far as this segment may show them."""
+        self._add_digests(sorted(halves(digests, self._half).items()))
 
-    def add_encrypted(self, blocks: Iterable[tuple[Block, bytes]], row_count: int, fingerprint: str) -> None:
-        """Add blocks of rows as another segment stores them. They get no index, because their keys cannot be read."""
-        for block, data in blocks:
+    def add_encrypted(self, segment: Segment) -> None:
+        """Add the rows and digests of *segment* as it stores them. They get no index, because no key can be read."""
+        is_first = not self._encrypted
+        self._add_digests(
+            sorted(segment.digests(0 if is_first else segment.first_revision, segment.last_revision).items())
+        )
+        for block, data in segment.stored_rows():
             self._row_blocks.append(block._replace(offset=self._offset))
             self._put(data)
-        self._row_count += row_count
-        self._encrypted = fingerprint
+        self._row_count += segment.row_count
+        self._encrypted, self._format = segment.encrypted, max(self._format, segment.format)
 
     def add_bucket(self, name: str, items: Iterable[tuple[bytes, bytes]]) -> None:
         """Add another bucket of etcd with its keys and values."""
@@ -180,8 +187,11 @@ class SegmentWriter:
         first = last if self._first is None else self._first
         times = [self._block(encode_pairs(self._times))] if self._times else []
         leases = [self._block(encode_pairs(sorted(self._leases.items())))] if self._leases else []
+        checkpoints, secret_checkpoints = self._checkpoints, []
+        if checkpoints and self._recipients:  # their hashes cover keys and values
+            checkpoints, secret_checkpoints = [], [self._block(json.dumps(checkpoints).encode(), is_secret=True)]
         directory = {
-            "format": layout.ENCRYPTED_FORMAT if self._encrypted else layout.FORMAT,
+            "format": self._format,
             "encrypted": self._encrypted,
             "chain": self.stamp.chain,
             "position": self.stamp.position,
@@ -191,7 +201,8 @@ class SegmentWriter:
             "last_revision": last,
             "compact_revision": self._compact_revision,
             "row_count": self._row_count,
-            "checkpoints": self._checkpoints,
+            "checkpoints": checkpoints,
+            **({"secret_checkpoints": secret_checkpoints} if secret_checkpoints else {}),
             "clock_jumps": self._jumps,
             "compactions": self._compactions,
             "late": self._late,

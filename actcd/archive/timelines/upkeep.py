@@ -74,10 +74,10 @@ def merge(segments: Iterable[Segment], write: Callable[[bytes], object]) -> Fini
     for segment in segments:
         if writer is None:
             writer = SegmentWriter(write, compact_revision=0, first_revision=segment.first_revision)
-            writer.add_digests(segment.digests(0, segment.first_revision - 1))
+            if not segment.encrypted:
+                writer.add_digests(segment.digests(0, segment.first_revision - 1))
         if segment.encrypted:
-            writer.add_encrypted(segment.stored_rows(), segment.row_count, segment.encrypted)
-            writer.add_digests(segment.digests(segment.first_revision, segment.last_revision))
+            writer.add_encrypted(segment)
         else:
             writer.extend(segment.rows())
         writer.stamp = segment.stamp._replace(

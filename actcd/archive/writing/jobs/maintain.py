@@ -325,5 +325,6 @@ class UpkeepActor(Job):
 
 
 def _may_merge(earlier: Segment, later: Segment) -> bool:
-    """Return whether both fit in one segment, which has one chain and one set of keys."""
-    return (earlier.stamp.chain, earlier.encrypted) == (later.stamp.chain, later.encrypted) and agree(earlier, later)
+    """Return whether both fit in one segment, which has one chain, one set of keys and one format."""
+    kinds = {(each.stamp.chain, each.encrypted, each.format) for each in (earlier, later)}
+    return len(kinds) == 1 and agree(earlier, later)

@@ -10,7 +10,7 @@ from obstore.store import MemoryStore
 from actcd.archive.buckets.objects import Bucket, Folder
 from actcd.archive.errors import NoSuchObject, ObjectsError
 from actcd.archive.format.catalog import BASE, CHANGES, Entry, Timeline
-from actcd.archive.format.digests import digests_of
+from actcd.archive.format.digests import CONTENT, digests_of, halves
 from actcd.archive.format.layout import (
     AuthMark,
     AuthVersion,
@@ -151,7 +151,7 @@ def test_a_merged_segment_has_everything():
     assert [each.id for each in whole.leases] == [2, 3, 4, 5]
     assert len(whole.late) == len(whole.clock_jumps) == len(whole.compactions) == len(whole.checkpoints) == 4
     assert whole.stamp == Stamp(7, Position(4, 4), marks, lacks_ttls_until=2)
-    assert whole.digests(0, 5) == {1: 11, **digests_of(whole.rows())}
+    assert whole.digests(0, 5) == {1: 11, **halves(digests_of(whole.rows()), CONTENT)}
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ import random
 import pytest
 
 from actcd.archive.errors import BrokenTimeline
-from actcd.archive.format.digests import WINDOW, digests_of
+from actcd.archive.format.digests import CONTENT, WINDOW, digests_of
 from actcd.archive.format.layout import ClockJump, LateChanges, Lease, Stamp
 from actcd.archive.writing import recorder as module
 from actcd.archive.writing.events import Fragments, read_events, read_puts, rows_of
@@ -97,7 +97,9 @@ def test_each_segment_has_the_digests_of_the_revisions_before_it():
         last = it.received_revision
         assert it.digests == {each: digests[each] for each in range(max(last - WINDOW, 0) + 1, last + 1)}
         segment = archive(it)
-        assert segment.digests(0, last) == {each: digests[each] for each in range(max(last - 8 - WINDOW, 1), last + 1)}
+        assert segment.digests(0, last) == {
+            each: digests[each] & CONTENT for each in range(max(last - 8 - WINDOW, 1), last + 1)
+        }
 
 
 @pytest.mark.parametrize("size", [1, 2, 3, 5])
