@@ -144,9 +144,9 @@ def test_srv_records_are_forgotten_only_if_the_name_server_denies_them(zone):
 
     a, b = ["0 0 1 a."], ["0 0 1 b."]
     assert urls(a, FAILS) == ["https://a.:1"]
-    assert urls(b, FAILS) == ["https://b:1"]  # a kind that has never had records hides no change
-    assert urls(FAILS, a) == urls(FAILS, FAILS) == urls(FAILS, None) == ["https://b:1"]
-    assert urls(None, a) == urls(None, FAILS) == ["http://a:1"]
+    assert urls(b, FAILS) == ["https://b.:1"]  # a kind that has never had records hides no change
+    assert urls(FAILS, a) == urls(FAILS, FAILS) == urls(FAILS, None) == ["https://b.:1"]
+    assert urls(None, a) == urls(None, FAILS) == ["http://a.:1"]
     for answer in (None, FAILS):
         with pytest.raises(LookupFailed):
             urls(answer, answer)
