@@ -35,7 +35,7 @@ def commit(connections: Connections, txn: Txn, timeout_s: Duration | None = None
 
 
 def note_executed(operations: Iterable[Operation]) -> None:
-    """Tell the blocks of jobs that are acknowledged."""
+    """Mark the jobs that *operations* have deleted, so that the ends of their blocks do nothing."""
     for operation in operations:
         if isinstance(operation, Acknowledgement):
             operation.attempt.is_acknowledged = True

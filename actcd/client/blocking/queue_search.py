@@ -123,7 +123,7 @@ class _Search:
         """Return the first waiting jobs."""
         self._open, self._found, self._guesses_count = [], [], 0
         quiet = self._look_at([(FIRST, END)], skips_quiet=True)
-        if not self._found and self._deadline_s < now() + QUIET_S:  # otherwise the watch shows what they have
+        if not self._found and self._deadline_s < now() + QUIET_S:  # a longer wait watches the quiet ones
             self._look_at(quiet, skips_quiet=False)
         self._sections.join_small()
         self._connections.known_queues.keep(self._sections, now())

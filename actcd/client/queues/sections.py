@@ -35,7 +35,7 @@ PARTS: Final = 4
 QUIET_KEYS_MIN: Final = 1024
 QUIET_S: Final = 1.0
 ENDS_MAX: Final = 16
-"""Number of priorities up to which their ends are counted separately."""
+"""A stretch with more priorities than this is never quiet, because each would need a count of its own."""
 KEPT_S: Final = 300.0
 """Seconds after which all is read again, because a deletion by another program can hide a job in a balance."""
 KEPT_S_PER_KEY: Final = 0.005

@@ -13,6 +13,8 @@ import grpc
 
 from actcd import AsyncClient, Client
 from actcd.client import Get, Put, Queue
+from actcd.client.queues.entries import State
+from actcd.client.queues.layout import layout_of
 from actcd.core.prefixes import prefix_end
 from actcd.proto import rpc_pb2 as pb
 from tests.e2e.client import CHANNEL_OPTIONS, aio_channel, stubs
@@ -221,20 +223,31 @@ def _take(queue: Queue) -> None:
         pass
 
 
+def _pass_through(queue: Queue) -> None:
+    queue.put("v")
+    _take(queue)
+
+
 def queues(lab: Lab) -> Iterator[Figure]:
     """The server's time, while actcd's client uses queues with a backlog of n at either program."""
     member = lab.member()
     member.write(puts([b"plain/%d" % (10**18 + at) for at in range(lab.n)], lab.data.value_bytes))
     member.write(puts([b"ranked/00000/%016d" % at for at in range(lab.n)], lab.data.value_bytes))
+    layout = layout_of("failing", has_priorities=False)
+    failed = [layout.keys(b"%d" % (10**18 + at)) for at in range(lab.n // 10)]
+    member.write(puts([key for each in failed for key in (each.value, each.claims[1])], lab.data.value_bytes))
+    member.write([Put(each.kind, State.FAILED.value).encoded() for each in failed])
     member.settle()
     with Client(member.address, timeout=TIMEOUT_S) as client:
-        plain, ranked = client.queue("plain"), client.priority_queue("ranked")
+        plain, ranked, failing = client.queue("plain"), client.priority_queue("ranked"), client.queue("failing")
+        assert failing.get(timeout=0) is None  # the first search reads the keys of all failed jobs
         loads: Mapping[str, Work] = {
             "gets": plain.get,
             "gets with priorities": ranked.get,
             "takes": lambda: _take(plain),
             "takes with priorities": lambda: _take(ranked),
             "puts with priorities": lambda: ranked.put("v"),
+            "jobs beside n/10 failed ones": lambda: _pass_through(failing),
         }
         for name, work in loads.items():
             used_ms = member.cost_ms(_own_ms, work, QUEUE_CALLS_COUNT)
