@@ -1,4 +1,4 @@
-"""InitialRootActor: turns authentication on before a member with `initial-root-password-file` serves clients.
+"""InitialRootActor: turns authentication on before a member serves clients, if its configuration requires users.
 
 It asks through the log whether authentication is on, because the local store may be behind. If not, it proposes the
 entries of `role add root`, `user add root`, `user grant-role root root` and `auth enable`, and asks again. Each of them
@@ -111,7 +111,7 @@ class InitialRootActor(NodeActor[InitialRootMessage]):
         elif not self._password_hash:
             self._secured.set_exception(self._without_password)
         else:
-            self._logger.info("turning authentication on, because initial-root-password-file is set")
+            self._logger.info("turning authentication on, because certificates or initial-root-password-file is set")
             self._ask(*enabling(self._password_hash))
 
     def _ask(self, *before: InternalRaftRequest) -> None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.config.config_warnings import nearest
 from actcd.config.errors import Fault
-from actcd.config.schema import DECLARED, ROOT_PASSWORD_FILE
+from actcd.config.schema import CERTIFICATES, DECLARED, ROOT_PASSWORD_FILE
 from actcd.config.tls import clients_side, peers_side
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ DATA_DIR: Final = "data-dir"
 PASSWORD_MIN: Final = "auth-password-characters-min"  # noqa: S105 - the name of a setting
 
 _KEYS: Final = {
-    **{key: key for key in (DATA_DIR, ROOT_PASSWORD_FILE, PASSWORD_MIN, "host-whitelist")},
+    **{key: key for key in (DATA_DIR, CERTIFICATES, ROOT_PASSWORD_FILE, PASSWORD_MIN, "host-whitelist")},
     **dict.fromkeys(("client-cert-auth", "cert-auth", "client-auth"), "client-cert-auth"),
     **dict.fromkeys(("trusted-ca-file", "ca-file"), "trusted-ca-file"),
     **{f"{start}crl-file": "crl-file" for start in ("", "client-")},
@@ -104,6 +104,8 @@ def _lacking(config: Config, request: Request) -> Iterator[tuple[str, str]]:
     key, own = request.meant, config.own
     if key == ROOT_PASSWORD_FILE and not own.initial_root_password_file:
         yield key, "authentication would stay off"
+    elif key == CERTIFICATES and not config.security.certificates:
+        yield f"{key} without indentation", "it would turn on neither TLS nor authentication"
     elif key == PASSWORD_MIN and not own.auth_password_characters_min:
         yield key, "passwords of any length would be accepted"
     elif key == "host-whitelist" and set(config.security.host_whitelist) <= {"*"}:

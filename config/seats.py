@@ -107,8 +107,10 @@ def seated(values: Mapping[str, Any], host_name: str, last_seat: Callable[[str],
         "initial-advertise-peer-urls": (url,),
         "listen-peer-urls": (url if url.is_loopback else url.at(_ALL_ADDRESSES),),
     }
-    if url.is_loopback:  # several members share this machine
-        derived["listen-client-urls"] = (url._replace(scheme="http", port=url.port - 1).at(url.host),)
+    # Without TLS, only the clients on this machine are served. At a loopback address, several members share it.
+    if values.get("certificates") or url.is_loopback:
+        for_clients = url._replace(scheme="https" if values.get("certificates") else "http", port=url.port - 1)
+        derived["listen-client-urls"] = (for_clients.at(url.host if url.is_loopback else _ALL_ADDRESSES),)
     listening: Sequence[Url] = values.get("listen-client-urls") or derived.get("listen-client-urls", ())
     if listening:
         everywhere = {_ALL_ADDRESSES, "::"}

@@ -208,6 +208,8 @@ def _urls_without_certificate(config: Config) -> Iterator[Fault]:
     if not peers_side(config).has_certificate:
         for url in _secure(member.listen_peer_urls):
             rule = f"cannot listen on TLS for {url}: KeyFile and CertFile are not presented (--peer-cert-file)"
+            if config.seats.members:
+                rule = "the list has https, but no certificate: add the line `certificates: certs`, and run actcd cert"
             yield Fault("--listen-peer-urls", str(url), rule)
 
 

@@ -16,17 +16,14 @@ from pathlib import Path
 POLL_S = 1.0
 READY = b"READY=1"
 DEFAULT_ENDPOINT = "127.0.0.1:2379"
-CONSOLE = "actcd.extensions.console."
 FIRST_STEPS = """
-actcd serves clients on {endpoint}, and Ctrl-C stops it. Try it in another terminal:
+Ctrl-C stops actcd. Try it in another terminal:
 
     {actcd} put greeting hello{flag}
     {actcd} get greeting{flag}
 
-{console}Crash it with `kill -9 {member}`, and
-run it again: the key is still there.
-
-"""
+Crash it with `kill -9 {member}`, and run it again: the key is still there.
+{addresses}"""
 
 
 def main(config_file: str) -> None:
@@ -62,18 +59,16 @@ def print_first_steps(notifications: socket.socket, member: int, config_file: st
 def first_steps(member: int, config_file: str) -> str:
     """Return the first steps for the process *member*, which has the settings in *config_file*."""
     from actcd.config.load import load_file  # here, so that it does not delay the member's start
+    from actcd.daemon.process.addresses import addresses
     from actcd.daemon.process.system import THIS_MACHINE
 
     config = load_file(config_file, THIS_MACHINE).config
     url = str(config.clustering.advertise_client_urls[0])
     endpoint = url.removeprefix("http://").replace("localhost:", "127.0.0.1:")
-    pages_url = next(iter(config.member.listen_client_http_urls), url)
-    has_console = any(entry.actor.startswith(CONSOLE) for entry in config.own.extensions)
     return FIRST_STEPS.format(
-        endpoint=endpoint,
         actcd=os.path.relpath(Path(sys.executable).with_name("actcd")),
         flag="" if endpoint == DEFAULT_ENDPOINT else f" --endpoints {endpoint}",
-        console=f"{pages_url}/console shows what it is doing. " if has_console else "",
+        addresses="" if os.isatty(2) else f"\n{addresses(config)}\n",  # on a terminal, the member prints them
         member=member,
     )
 

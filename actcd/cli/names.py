@@ -60,6 +60,11 @@ def has_etcds_name() -> bool:
     return sys.argv[0].rpartition("/")[2] in {"etcdctl", "etcdutl"}
 
 
+def is_named_etcd() -> bool:
+    """Return whether this program was started as etcd."""
+    return sys.argv[0].rpartition("/")[2] == "etcd"
+
+
 def replacement_hint(word: str) -> str:
     """Return the error for a command of etcdctl's v2 API, with its replacement; empty for other words."""
     replacement = _REPLACEMENTS.get(word)

@@ -417,7 +417,7 @@ class Node(ManagedServer):
             self._ready.set()  # end all waits for it
 
     def _make_logger(self, settings: Logging) -> structlog.stdlib.BoundLogger:
-        return make_logger(settings)
+        return make_logger(settings, member=self.name)
 
     def _failure(self) -> NodeError:
         crash = None if self._host is None else self._host.crash

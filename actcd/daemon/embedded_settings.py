@@ -49,7 +49,7 @@ def _anchored(key: str, value: object) -> object:
         return with_absolute_paths(value)
     if key == "log-outputs" and isinstance(value, list | tuple):
         return [each if str(each) in NOT_FILES else _absolute(each) for each in value]
-    return _absolute(value) if key.endswith(("-dir", "-file")) else value
+    return _absolute(value) if key.endswith(("-dir", "-file", "certificates")) else value
 
 
 def _absolute(value: Any) -> object:

@@ -113,7 +113,8 @@ def _data_faults(loaded: Loaded) -> Iterator[str]:
             yield from map(str, validate_bootstrap(config, resolve))
         if not config.seats.members and not config.unsafe.force_new_cluster:  # a seat with a mark waits in its lobby
             expect_not_diverged(member, DISK)
-        if (refusal := STAYS_OPEN.get(config.own.initial_root_password_file)) and _stays_open(config, member / "db"):
+        refusal = not config.security.certificates and STAYS_OPEN.get(config.own.initial_root_password_file)
+        if refusal and _stays_open(config, member / "db"):
             yield refusal
     except (DataDirectoryError, BootstrapError, OSError) as refused:
         yield str(refused)

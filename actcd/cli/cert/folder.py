@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.cli.cert.authority import Authority, browser_file, holder_of, is_pair, new_authority, new_key
 from actcd.cli.tools.offline import NotUsable
+from actcd.config.certificates import CA_FILE
 from actcd.daemon.tls.x509 import validity_of
 from actcd.files.datasync import sync_folder_if_possible
 from actcd.files.owners import as_owner, make_folder, model_for
@@ -43,14 +44,14 @@ class Folder:
     def __init__(self, path: Path, *, renews: bool) -> None:
         """Read the CA in *path*, or create one if the folder has no certificates yet. A renewal needs the old CA."""
         self._renews = renews
-        self._path = path
-        certificate, key = path / "ca.pem", path / "ca.key"
+        self.path = path
+        certificate, key = path / CA_FILE, path / "ca.key"
         is_new = not any(exists(each, follows_link=False) for each in (key, certificate, *_of_members(path)))
         if is_new and renews:
             raise NotUsable(f"{path} has no CA. To renew, give the folder of the cluster's CA with --dir")
         for folder in (path, *path.glob("*/")):  # hides errors: the next run tidies again
             tidy(folder)  # a repetition may have nothing to write there
-        pending = path / f"ca.pem{PART}"  # marks a key whose certificate is not lost, but still to be made
+        pending = path / f"{CA_FILE}{PART}"  # marks a key whose certificate is not lost, but still to be made
         if is_new:
             make_folder(path, model_for(path))
             _write(pending, b"", _PUBLIC, path, replaces=True)
@@ -70,20 +71,20 @@ class Folder:
 
     def shared_hosts(self) -> Iterator[str]:
         """Yield the hosts that members have besides their own, so that renewed and new certificates get them, too."""
-        for certificate in _of_members(self._path):
+        for certificate in _of_members(self.path):
             with _content_of(certificate):
                 yield from holder_of(read_file(certificate)).hosts[1:]
 
     def users(self) -> list[str]:
         """Return the names of the users that have a certificate here."""
-        return sorted(it.name.removesuffix(".pem") for it in files_in(self._path / "users", "*.pem"))
+        return sorted(it.name.removesuffix(".pem") for it in files_in(self.path / "users", "*.pem"))
 
     def provide(self, stem: str, holder: Holder, days: int) -> Files:
         """Sign STEM.pem for *holder*, unless it is valid already.
 
         A renewal keeps the key, so that only one file has to be replaced.
         """
-        certificate, key = self._path / f"{stem}.pem", self._path / f"{stem}.key"
+        certificate, key = self.path / f"{stem}.pem", self.path / f"{stem}.key"
         # A user's key gets the owner of the CA's key. That owner can issue any certificate anyway.
         model = model_for(key.parent) if holder.hosts else self.own.key
         if not exists(key):
@@ -112,6 +113,11 @@ class Folder:
             content = browser_file(read_file(user.certificate), read_file(user.key))
             _write(path, content, _PRIVATE, self.own.key, replaces=True)
         return path
+
+
+def user_stem(name: str) -> str:
+    """Return the path of a user's certificate and key within the folder, without .pem and .key."""
+    return f"users/{name}"
 
 
 @contextmanager

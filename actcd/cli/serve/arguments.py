@@ -6,9 +6,10 @@ does.  Spec: etcd's command line (exit code 2 for invalid flags, 1 for all other
 
 from __future__ import annotations
 
+import os
 from typing import TYPE_CHECKING, NamedTuple
 
-from actcd.cli.names import CHECK_CONFIG, COMMAND_NAMES, TOOL_NAMES, replacement_hint
+from actcd.cli.names import CHECK_CONFIG, COMMAND_NAMES, TOOL_NAMES, is_named_etcd, replacement_hint
 from actcd.config.arguments import Word, split_arguments
 from actcd.config.config_warnings import nearest
 from actcd.config.errors import EXIT_REFUSED, EXIT_SYNTAX, ConfigError
@@ -51,8 +52,6 @@ class ShowHelp(NamedTuple):
     """Print *text*, and exit with code 0."""
 
     text: str
-    on_terminal: str = ""
-    """A shorter text to print on a terminal. Scripts get *text*, in which they search for the supported flags."""
 
 
 class ShowVersion(NamedTuple):
@@ -118,7 +117,8 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
     if flags.help_wanted:
         from actcd.cli.serve.overview import OVERVIEW
 
-        return ShowHelp(f"{OVERVIEW}\n\n{_member_help()}", OVERVIEW)
+        lists_flags = is_named_etcd() and not os.isatty(1)  # scripts for etcd search for the supported ones
+        return ShowHelp(f"{OVERVIEW}\n\n{_member_help()}" if lists_flags else OVERVIEW)
     if not flags.faults and SWITCH.from_text(flags.by_name.get(VERSION_FLAG, "false")):
         return ShowVersion()
     try:
@@ -132,7 +132,7 @@ def parse(arguments: Sequence[str], environ: Mapping[str, str], machine: SystemI
         if refused.exit_code == EXIT_SYNTAX:
             lines += ("Usage:", "  actcd [COMMAND] [flags]")
         if refused.exit_code == EXIT_SYNTAX or (word and not word.startswith("-")):
-            lines += ("'actcd --help' lists the commands and flags",)
+            lines += ("'actcd --help' lists the commands, and 'actcd help flags' the flags",)
         return RefuseCommandLine(refused.exit_code, lines)
     if loaded.config.own.proxy != "off":
         return RunOldProxy(loaded.config, loaded.notes)

@@ -12,9 +12,9 @@ import platform
 import sys
 from functools import partial
 from io import TextIOWrapper
-from pathlib import PurePath
 from typing import TYPE_CHECKING, NoReturn
 
+from actcd.cli.names import is_named_etcd
 from actcd.cli.serve.arguments import (
     CheckConfig,
     RefuseCommandLine,
@@ -69,9 +69,9 @@ def action(command: Command) -> Callable[[], int]:
             loaded = Loaded(command.config, command.notes, command.data_dir_choice)
             return _in_image(partial(run_member, loaded, command.path, sys.argv[1:]), command)
         case ShowHelp():
-            return partial(end_output, 0, command.on_terminal if command.on_terminal and os.isatty(1) else command.text)
+            return partial(end_output, 0, command.text)
         case ShowVersion():
-            return partial(end_output, 0, version_text(as_etcd=PurePath(sys.argv[0]).name == "etcd"))
+            return partial(end_output, 0, version_text(as_etcd=is_named_etcd()))
         case CheckConfig():
             return partial(_check, command)
         case RunTool(name="gateway"):

@@ -1,4 +1,4 @@
-"""The first screen of `actcd --help`: the commands in groups."""
+"""`actcd --help`: the commands in groups, on one screen of 80 columns and 24 lines."""
 
 from __future__ import annotations
 
@@ -23,11 +23,13 @@ Usage: actcd --config-file FILE   start a member of an etcd v3 cluster
        actcd [flags]              the same, with flags or ETCD_* variables
        actcd COMMAND [flags]      run a command
 
-Commands:
 {_LISTED}
 
-Commands that are also in etcdctl have its flags and output. They work on the
-member on this machine, or with --endpoints on any cluster.
+Commands that are also in etcdctl have its flags, variables and output. They
+work on the member on this machine, or with --endpoints on any cluster.
 
-  actcd help COMMAND   explains a command
-  actcd help flags     lists the flags of a member"""
+  actcd help COMMAND   explains a command; cert secures a cluster
+  actcd help flags     lists the flags of a member
+
+Extensions in FILE add a backup (see archive), a console, and your own actors.
+The manual is in the source's folder docs: begin with tutorial.md."""

@@ -292,7 +292,7 @@ SECTIONS: Final = {
     ),
     "Members": (
         Event("info", "", "published local member to cluster through raft"),
-        Event("info", "", "turning authentication on, because initial-root-password-file is set", "", "the member serves clients afterwards"),
+        Event("info", "", "turning authentication on, because certificates or initial-root-password-file is set", "", "the member serves clients afterwards"),
         Event("info", "", "set cluster version", "cluster_version", "the highest version that all members support"),
         Event("info", "", "the cluster has been downgraded", "target_version", "all members run the target release"),
         Event("info", "", "changed the members", "change, changed_id"),

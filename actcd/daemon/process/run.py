@@ -24,6 +24,7 @@ from actcd.daemon.logging.backlog import finish_logs
 from actcd.daemon.logging.libraries import route_libraries
 from actcd.daemon.logging.logger import make_logger, write_notes
 from actcd.daemon.process.actor_system import ThreadActorSystem
+from actcd.daemon.process.addresses import show_addresses
 from actcd.daemon.process.memory import manage_memory
 from actcd.daemon.process.rlimit import raise_limit
 from actcd.daemon.process.system import lock_memory
@@ -59,7 +60,7 @@ def run(loaded: Loaded, path: str, arguments: Sequence[str]) -> int:
     """
     config = loaded.config
     try:
-        logger = make_logger(config.logging)
+        logger = make_logger(config.logging, member=config.member.name)
     except OSError as error:
         place = f"{error.filename}: " if error.filename else ""
         sys.stderr.write(without_secrets(f"cannot open a log output: {place}{error.strerror}\n"))
@@ -177,6 +178,7 @@ def serve(
     try:
         if member.open(stop.came):
             notify_ready(logger)
+            show_addresses(config)
         host.wait()
     finally:
         host.exit_if_crashed()

@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import structlog
 
+from actcd.config.schema import CERTIFICATES
 from actcd.config.tls import clients_side, openssl_suites, peers_side
 from actcd.daemon.tls.self_signed import self_signed
-from actcd.net.tls.context import ClientTls, ServerTls, TlsFiles
+from actcd.inputs.paths import exists
+from actcd.net.tls.context import ClientTls, ServerTls, TlsConfigurationError, TlsFiles
 
 if TYPE_CHECKING:
     from actcd.config.schema import Config
@@ -75,6 +77,7 @@ def _client_urls(config: Config) -> tuple[Url, ...]:
 
 def _load(config: Config, clients: TlsFiles, peers: TlsFiles, logger: structlog.stdlib.BoundLogger) -> MemberTls:
     """Load the files that the member's URLs need."""
+    _expect_own_files(config)
     member = config.member
     client_log, peer_log = logger.bind(tls="client"), logger.bind(tls="peer")
 
@@ -88,6 +91,17 @@ def _load(config: Config, clients: TlsFiles, peers: TlsFiles, logger: structlog.
         serving(peers._replace(rejects_users=True), peer_log, *member.listen_peer_urls),
         ClientTls(peers._replace(server_name=_domain(config)), peer_log, lazy="peer" in unused_missing_files(config)),
     )
+
+
+def _expect_own_files(config: Config) -> None:
+    """Raise TlsConfigurationError if the folder of the setting `certificates` lacks one of this member's files."""
+    folder, peers = config.security.certificates, peers_side(config)
+    files = (peers.trusted_ca_file, peers.cert_file, peers.key_file) if folder else ()
+    if missing := [path for path in files if not exists(path)]:
+        raise TlsConfigurationError(
+            f"{CERTIFICATES}: this machine lacks {', '.join(missing)}. Create the files of all members with one "
+            "`actcd cert --config-file FILE`, and copy them as it says"
+        )
 
 
 def unused_missing_files(config: Config) -> dict[str, Path]:

@@ -54,7 +54,7 @@ class MemberActors(NamedTuple):
     revisions_agree: Future[None]
     """Resolved unless a peer that responds began with other data.  That needs a leader."""
     secured: Future[None]
-    """Resolved once authentication is on; from the start without `initial-root-password-file`."""
+    """Resolved once authentication is on; from the start if the configuration does not require users."""
     extensions: ExtensionHost
     watch: Address[WatchMessage]
     metrics: Address[MetricsMessage]
