@@ -145,6 +145,9 @@
 
 # Security
 
+# The folder of actcd cert, from the folder of this file on. It needs the list members, and turns on TLS for clients
+# and members, required client certificates, and authentication.
+#certificates: ''
 # Validity of certificates that are generated at the start, in years.
 #self-signed-cert-validity: 1
 # TLS cipher suites to offer, by IANA's names (empty means the defaults).

@@ -12,10 +12,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from actcd.cli.client.options import GLOBAL, from_variables, variable_of
+from actcd.cli.client.options import GLOBAL, from_variables
 from actcd.cli.client.program import commands
 from actcd.cli.client.watch import END_VARIABLE, KEY_VARIABLE
 from actcd.cli.tools.programs import TOOLS
+from actcd.client.variables import variable_of
 from actcd.config.deprecated import RETIRED_FLAGS
 from actcd.config.feature_gates import GATES
 from actcd.config.flags import FLAG_NAMES

@@ -17,9 +17,13 @@ from itertools import chain
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Self
 
+import structlog
+
 from actcd.cli.client.errors import CallError
 from actcd.client import Client
 from actcd.daemon.embed import READY_TIMEOUT_S, ManagedServer
+from actcd.daemon.temporary_folder import TemporaryFolder
+from actcd.daemon.tls.self_signed import self_signed
 from actcd.testing.clock import SharedClock, read_duration_s
 from actcd.testing.fault import Fault
 from actcd.testing.node import Node
@@ -48,6 +52,8 @@ class Cluster(ManagedServer):
         extensions: Sequence[Mapping[str, object]] = (),
         data: Data = MappingProxyType({}),
         snapshot: str | Path | None = None,
+        tls: bool = False,
+        auth: bool | str = False,
         make_node: Callable[..., Node] = Node,
     ) -> None:
         """Create the members without starting them, with *settings* for all; the other arguments are those of Node.
@@ -68,9 +74,15 @@ class Cluster(ManagedServer):
         self._all.callback(self._loop.call_soon_threadsafe, self._loop.stop)
         if extensions:
             make_node = partial(make_node, extensions=extensions)
+        if tls:
+            make_node = partial(make_node, tls=self._new_certificate())
+        if auth:
+            make_node = partial(make_node, auth=auth)
         self.nodes = [
             make_node(name=f"node{number}", settings=settings, snapshot=snapshot) for number in range(1, size + 1)
         ]
+        self.cacert, self.user = self.nodes[0].cacert, self.nodes[0].user
+        """Those of each node."""
         clock = SharedClock(self.nodes, [self._loop])
         self._loop.time = clock.monotonic_s  # type: ignore[method-assign]  # for delays
         self._proxies: dict[Node, Proxy] = {}
@@ -103,6 +115,7 @@ class Cluster(ManagedServer):
             for node in self.nodes:
                 node.wait_until_ready(timeout_s)
                 node.wait_for_extensions(timeout_s)
+                node.secure()
             self._ids = {node: f"{node.member_id:x}" for node in self.nodes}
             data, self._data = self._data, {}
             self.nodes[0].put(data)
@@ -121,7 +134,7 @@ class Cluster(ManagedServer):
     def client(self) -> Client:
         """A client of all members.  It is closed with the cluster; if it was closed earlier, this is a new one."""
         if self._client is None or self._client.is_closed:
-            self._client = Client(self.endpoints, ordered=True)
+            self._client = Client(self.endpoints, ca=self.cacert, user=self.user or None, ordered=True)
         return self._client
 
     @property
@@ -213,6 +226,13 @@ class Cluster(ManagedServer):
         self.nodes[0].clock.rewind()
         self.heal()
         self.leader.clear()
+
+    def _new_certificate(self) -> tuple[Path, Path]:
+        """Return one certificate for all members, with its key."""
+        folder = TemporaryFolder()
+        folder.reserve()
+        self._all.callback(folder.remove)
+        return self_signed(folder.path / "tls", ["127.0.0.1"], 1, structlog.wrap_logger(structlog.ReturnLogger()))
 
     def _connect(self, parts: list[set[Node]]) -> None:
         self._parts = parts

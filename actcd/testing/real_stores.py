@@ -25,13 +25,13 @@ class RealStores:
     """The default address, and those that the variables have had outside of our fixtures."""
 
     def __init__(self) -> None:
-        self._addresses = set(map(_address_of, read_endpoints(DEFAULT, {})))
+        self._addresses = set(map(_address_of, read_endpoints(DEFAULT)))
 
     def add(self, addresses: str) -> None:
         """Add *addresses*, which have commas between them."""
         for text in addresses.split(","):
             with suppress(ValueError):  # no client can write there
-                self._addresses.update(map(_address_of, read_endpoints(text, {})))
+                self._addresses.update(map(_address_of, read_endpoints(text)))
 
     def check_write(self, endpoints: list[Endpoint], request: object) -> None:
         """Raise PermissionDenied if *request* may change a store at one of these addresses that is no test's node."""

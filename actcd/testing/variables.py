@@ -6,18 +6,24 @@ from typing import TYPE_CHECKING
 
 from actcd.cli.client import options
 from actcd.cli.cluster.settings import SHARED
+from actcd.client.variables import ENDPOINTS, variable_of
 from actcd.config import flags
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
+
+    from actcd.testing.node import Node
 
 
-def variables_for(endpoints: str, environ: Mapping[str, str]) -> dict[str, str]:
-    """Return the changes of *environ* for a test's cluster at *endpoints*. An empty value removes a variable."""
-    names = [options.variable_of(option.name) for option in options.GLOBAL]
+def variables_for(nodes: Sequence[Node], environ: Mapping[str, str]) -> dict[str, str]:
+    """Return the changes of *environ* that describe a test's *nodes*. An empty value removes a variable."""
+    endpoints = ",".join(node.url for node in nodes)
+    names = [variable_of(option.name) for option in options.GLOBAL]
     names += [flags.variable_of(option.name) for option in SHARED]
     changes = {name: "" for name in names if environ.get(name)}
     # This one is replaced, but never added: etcdctl fails if it gets both a variable and its flag.
-    if (name := options.variable_of(options.ENDPOINTS.name)) in changes:
+    if (name := variable_of(options.ENDPOINTS.name)) in changes:
         changes[name] = endpoints
-    return {"ETCD_ENDPOINTS": endpoints, **changes}
+    credentials = {options.CACERT: nodes[0].cacert, options.USER: nodes[0].user}
+    changes |= {variable_of(option.name): str(value) for option, value in credentials.items() if value}
+    return {ENDPOINTS: endpoints, **changes}

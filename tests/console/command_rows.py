@@ -36,7 +36,7 @@ ROWS = (
     Row("version", "actcd Version"),
     Row("help put", "Usage"),
     Row("completion bash", "complete "),
-    Row("check-config node1.yaml", "is valid", NO_FILE),
+    Row("check-config actcd.yaml --name node1", "is valid", NO_FILE),
     Row("cert --renew", "The machine 127.0.0.1 .* renewed", NO_FILE),
     Row("cert --config-file moved.yaml --user ann", "The machine 127.0.0.4 .* new", NO_FILE),
     Row("put /shop/milk 2", "OK"),
@@ -135,9 +135,12 @@ ROWS = (
     Row("member promote $IT", "can only promote a learner", DENIED, fails=True),
     Row("member add again --learner --peer-urls $PEER3", "add the member there", DENIED, fails=True),
     Row("member remove 1234", "member not found", DENIED, fails=True),
-    Row("cluster recover --yes", "nothing to recover", NO_FILE, fails=True),
-    Row("cluster rejoin --yes", "The data is in", NO_FILE, before="actcd cluster wait"),
+    Row("cluster recover --name node1 --yes", "nothing to recover", NO_FILE, fails=True),
+    Row("cluster rejoin --name node1 --yes", "The data is in", NO_FILE, before="actcd cluster wait"),
     Row(
-        "cluster restore backup --yes", "(?s)Waiting for .*served by node1, node2, node3", NO_FILE, "actcd cluster wait"
+        "cluster restore backup --name node1 --yes",
+        "(?s)Waiting for .*served by node1, node2, node3",
+        NO_FILE,
+        "actcd cluster wait",
     ),
 )

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 import yaml
 
-from tests.e2e.harness import reserve_port, wait_for
+from tests.e2e.harness import reserve_neighbours, reserve_port, wait_for
 
 DOCS = Path(__file__).parents[2] / "docs"
 PATIENCE_S = 120.0
@@ -41,9 +41,10 @@ class TutorialCluster(ExitStack):
         self.top = Path(self.enter_context(tempfile.TemporaryDirectory()))  # only root can enter pytest's folders
         self.home = self.top / str(SERVICE)
         self.members = {}
-        ports = (self.enter_context(reserve_port()).getsockname()[1] for _ in range(7))
-        self.clients, self.peers = ({n: f"127.0.0.1:{next(ports)}" for n in (1, 2, 3)} for _ in range(2))
-        self.variables = {"PORT": str(next(ports)), "ONE": self.clients[1], "PEER3": f"{self.scheme}://{self.peers[3]}"}
+        pairs = {n: self.enter_context(reserve_neighbours()) for n in (1, 2, 3)}
+        self.clients, self.peers = ({n: f"127.0.0.1:{pair[at]}" for n, pair in pairs.items()} for at in (0, 1))
+        port = self.enter_context(reserve_port()).getsockname()[1]
+        self.variables = {"PORT": str(port), "ONE": self.clients[1], "PEER3": f"{self.scheme}://{self.peers[3]}"}
 
     def found(self):
         self.top.chmod(0o755)
@@ -51,7 +52,7 @@ class TutorialCluster(ExitStack):
             (own := self.top / str(person.account)).mkdir()
             os.chown(own, person.account, person.account)
         self._write_settings()
-        self.administer("(umask 077 && echo secret > root-password) && actcd cert --user root,shop")
+        self.administer("actcd cert --user shop")
         for person in (ADMINISTRATOR, SHOP, MACHINE_ROOT):
             files = f"certs/ca.pem certs/users/{person.user}.*"
             self.run(MACHINE_ROOT, f"install -m 600 -o {person.account} {files} ../{person.account}")
@@ -60,19 +61,17 @@ class TutorialCluster(ExitStack):
             "actcd put /shop/tea 3 && actcd role add shop && actcd role grant-permission shop readwrite --prefix /shop/"
             " && actcd user add shop --no-password && actcd user grant-role shop shop"
         )
-        if self.is_open:
-            self.administer("actcd user add root:secret")
+        self.administer(
+            "actcd user add root:secret" if self.is_open else "actcd user passwd root --interactive=false <<< secret"
+        )
 
     def _write_settings(self):
         text = _yaml_blocks("tutorial.md")[0] + _yaml_blocks("console.md")[-1]
         text = re.sub(r"https://127.0.0.1:(\d)2380", lambda url: f"{self.scheme}://{self.peers[int(url[1])]}", text)
         shared = yaml.safe_load(text)
         if self.is_open:
-            shared = {key: value for key, value in shared.items() if not key.endswith(("-security", "-password-file"))}
-        files = {
-            f"node{n}": {"name": f"node{n}", "listen-client-urls": f"{self.scheme}://{address}"}
-            for n, address in self.clients.items()
-        }
+            del shared["certificates"]
+        files = {"actcd": {}}
         files["moved"] = {"members": [*shared["members"][:2], f"node4={self.scheme}://127.0.0.4:2380"]}  # never started
         for name, own in files.items():
             (path := self.home / f"{name}.yaml").write_text(yaml.safe_dump(shared | own))
@@ -87,7 +86,7 @@ class TutorialCluster(ExitStack):
             **{f"ETCDCTL_{flag.upper()}": str(path) for flag, path in tls.items()},
             **self.variables,
             "PATH": f"{Path(sys.executable).parent}:{os.defpath}",
-            "ETCD_CONFIG_FILE": "node1.yaml",
+            "ETCD_CONFIG_FILE": "actcd.yaml",
             "ETCDCTL_ENDPOINTS": ",".join(self.clients.values()),
             "ETCDCTL_DIAL_TIMEOUT": "30s",
             "ETCDCTL_COMMAND_TIMEOUT": "60s",
@@ -132,7 +131,7 @@ class TutorialCluster(ExitStack):
         """Start those of the members that do not run, and wait for the cluster."""
         if stopped := set(numbers) - self.members.keys():
             for n in stopped:
-                line = f"unset ETCD_CONFIG_FILE; exec actcd --config-file node{n}.yaml 2>> node{n}.log"
+                line = f"unset ETCD_CONFIG_FILE; exec actcd --config-file actcd.yaml --name node{n} 2>> node{n}.log"
                 self.members[n] = self.enter_context(self._started(ADMINISTRATOR, line, subprocess.DEVNULL))
             self.administer("actcd cluster wait")
 

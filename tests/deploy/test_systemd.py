@@ -50,9 +50,9 @@ def test_three_machines_with_one_file_say_what_they_wait_for_and_become_ready(ne
             folders = {target: tmp_path / name / target[1:4] for target in ("/etc/actcd", "/var/lib/actcd", "/tmp")}
             for folder in folders.values():
                 folder.mkdir(parents=True)
-            for file in (*certs.glob(f"{name}.example.org/*"), certs / "ca.pem", ROOT / "deploy/systemd/actcd.yaml"):
-                shutil.copy(file, folders["/etc/actcd"])
-            (folders["/etc/actcd"] / "root-password").write_text("sesame\n")
+            shutil.copytree(certs / f"{name}.example.org", folders["/etc/actcd"] / f"certs/{name}.example.org")
+            shutil.copy(certs / "ca.pem", folders["/etc/actcd"] / "certs")
+            shutil.copy(ROOT / "deploy/systemd/actcd.yaml", folders["/etc/actcd"])
             managers[name] = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
             managers[name].bind(str(tmp_path / name / "tmp" / "notify"))
             managers[name].settimeout(PATIENCE_S)
@@ -67,7 +67,13 @@ def test_three_machines_with_one_file_say_what_they_wait_for_and_become_ready(ne
         for name in "abc":
             await_notification(name, "READY=1")
         tls = {"ca": certs / "ca.pem", "server_name": "a.example.org"}
-        with Client(f"{machines['a'].address}:2379", user="root", password="sesame", timeout=30.0, **tls) as client:
+        with Client(
+            f"{machines['a'].address}:2379",
+            cert=certs / "users/root.pem",
+            key=certs / "users/root.key",
+            timeout=30.0,
+            **tls,
+        ) as client:
             client.put("greeting", "hello")
         machines["b"].execute("actcd", "cluster", "wait", "--safe-to-stop=b", "--timeout=2m", *COMMAND[1:])
         machines["b"].signal(signal.SIGTERM)

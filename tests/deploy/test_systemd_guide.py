@@ -21,7 +21,6 @@ from tests.e2e.s3 import S3Server
 pytestmark = pytest.mark.deploy
 
 SECTION = (ROOT / "docs/cluster.md").read_text().split("\n## Install with systemd\n")[1].partition("\n## ")[0]
-PASSWORD = "the-password-of-the-shop"
 PRELUDE = f"""
 cd {ROOT}
 sudo() {{ "$@"; }}
@@ -81,11 +80,11 @@ class Reader:
                 assert self.output.endswith(block.partition("...\n")[2])
 
     def _on_members(self, line):
-        for member in self.members.values():
+        for host, member in self.members.items():
             if line.startswith("sudo systemctl enable --now"):
                 member.start_unit()
             elif "pip install" not in line:  # this checkout's environment stands in for /opt/actcd
-                member.type(line)
+                member.type(line.replace("a.example.org", host))
 
     def _on_own_machine(self, line):
         if line.startswith(("scp ", "ssh ")):
@@ -93,8 +92,6 @@ class Reader:
                 for command in line.replace("a.example.org", host).split(" && "):
                     self._over_ssh(command, host)
             return
-        if " user add " in line:
-            line += f" --interactive=false <<< {PASSWORD}"  # there is no terminal
         if " drill " in line:
             listing = line.replace(" drill ", " list ").partition(" --")[0]
             wait_for(lambda: not self.own.type(listing, check=False).returncode, PATIENCE_S, "the archive has a base")
@@ -130,7 +127,8 @@ def test_the_steps_end_with_a_safe_cluster_and_a_passed_drill(network, tmp_path)
         left = {path.name for member in others for path in member.home.iterdir()}
         assert left == {"actcd.yaml", "ca.pem", "member.pem"}, "no secret stays in a home folder"
         tls = {"ca": reader.folder / "certs/ca.pem", "server_name": "b.example.org", "timeout": 60.0}
-        with Client(f"{others[1].machine.address}:2379", user="shop", password=PASSWORD, **tls) as client:
+        shop = reader.folder / "certs/users/shop"
+        with Client(f"{others[1].machine.address}:2379", cert=f"{shop}.pem", key=f"{shop}.key", **tls) as client:
             client.put("/shop/tea", "1")
             with pytest.raises(EtcdError, match="permission denied"):
                 client.get("greeting")

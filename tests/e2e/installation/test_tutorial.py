@@ -11,11 +11,12 @@ import subprocess
 import sys
 import time
 from contextlib import ExitStack, closing, suppress
+from itertools import takewhile
 from pathlib import Path
 
 import pytest
 
-from tests.e2e.harness import LONG_TIMEOUTS, reserve_port, wait_for
+from tests.e2e.harness import LONG_TIMEOUTS, reserve_neighbours, reserve_port, wait_for
 from tests.e2e.installation.code_blocks import blocks
 
 pytestmark = [pytest.mark.e2e, pytest.mark.long]
@@ -66,32 +67,33 @@ def matches(output, shown):
     return re.fullmatch("".join(lines), output) is not None
 
 
-def test_five_commands_precede_the_first_put():
-    assert [command.startswith("actcd put") for command, _ in steps()].index(True) <= 5
+def test_six_plain_commands_precede_the_first_put():
+    before = list(takewhile(lambda command: not command.startswith("actcd put"), (each for each, _ in steps())))
+    assert [command.split()[0] for command in before] == ["actcd"] * 4 + ["export", "actcd"]
 
 
 @pytest.mark.timeout(900)  # above PATIENCE_S, so that a command that hangs is named
 def test_the_tutorial_runs_as_written(tmp_path):
     with ExitStack() as stack:
-        ports = {f"{n}23{end}": stack.enter_context(reserve_port()).getsockname()[1] for n in "123" for end in (79, 80)}
-        ports["23790"] = stack.enter_context(reserve_port()).getsockname()[1]
+        ports = {"23790": stack.enter_context(reserve_port()).getsockname()[1]}
+        for n in "123":
+            ports[f"{n}2379"], ports[f"{n}2380"] = stack.enter_context(reserve_neighbours())
         session = steps()
         after_put = [command.startswith("actcd put") for command, _ in session].index(True) + 1
         session[after_put:after_put] = steps("proxies.md")
 
         def here(text):
-            text = text.replace("${n}2379", "${client_ports[$n]}")
             return re.sub("|".join(ports), lambda port: str(ports[port[0]]), text)
 
         (tmp_path / "actcd.yaml").write_text(here(blocks("tutorial.md", "yaml")[0]))
         shell = stack.enter_context(closing(Shell(tmp_path)))
-        shell.run(here("client_ports=(none 12379 22379 32379)"))
         for command, shown in (map(here, step) for step in session):
             if command.startswith(OBSERVERS):
                 wait_for(lambda c=command, s=shown: matches(shell.run(c), s), PATIENCE_S, f"{command} shows {shown}")
             else:
                 output = shell.run(command)
                 assert matches(output, shown), f"$ {command}{output}"
-            if command.startswith("for "):  # a reader may run it twice
-                assert shell.run("cat node*.pid") == shell.run(f"{command}cat node*.pid")
+            if command.startswith("actcd put /shop/tea 3"):
+                program = "from actcd import Client; print(Client(timeout=60).get('/shop/tea').text)"
+                assert shell.run(f'python -c "{program}"') == "3\n"
         assert shell.run("jobs -r") == ""

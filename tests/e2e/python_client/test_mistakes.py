@@ -131,7 +131,7 @@ def test_a_cache_is_not_current_while_callbacks_hold_it_back(pause_s, client, ma
 @pytest.mark.parametrize("scheme", ["https://", ""])
 def test_a_tls_error_names_the_unread_variables_of_etcdctl(scheme, make_client, secured, monkeypatch):
     monkeypatch.setenv("ETCDCTL_CACERT", str(secured.authority.pem))
-    with pytest.raises(Unavailable, match="does not read ETCDCTL_CACERT: pass ca="):
+    with pytest.raises(Unavailable, match="a client ignores ETCDCTL_CACERT"):
         make_client(secured.endpoint.replace("https://", scheme)).get("a")
     with pytest.raises(Unavailable) as raised:
         make_client(secured.endpoint, ca=secured.authority.pem).get("a")

@@ -2,6 +2,7 @@
 
 import datetime as dt
 import os
+import re
 import shutil
 import ssl
 import subprocess
@@ -17,22 +18,34 @@ from actcd.cli.cert import authority
 from actcd.cli.tools.programs import TOOLS, run
 from actcd.config.load import load_file
 from actcd.daemon.process.system import THIS_MACHINE
-from actcd.daemon.tls.load import load_member_tls
+from actcd.daemon.tls.load import check_files, load_member_tls
 from actcd.daemon.tls.x509 import validity_of
+from actcd.net.tls.context import TlsConfigurationError
 from tests.e2e.harness import ROOT
 from tests.support import certificates
 from tests.support.pki import Authority
 
-SHIPPED = (ROOT / "deploy/systemd/actcd.yaml").read_text().replace("/etc/actcd/", "installed/")
+LISTED = "members:\n" + "".join(f"- {name}=https://{name}.example.org:2380\n" for name in "abc")
+SECTIONS = f"""{LISTED}listen-client-urls: https://0.0.0.0:2379
+client-transport-security:
+  cert-file: installed/member.pem
+  key-file: installed/member.key
+peer-transport-security:
+  cert-file: installed/member.pem
+  key-file: installed/member.key
+  trusted-ca-file: installed/ca.pem
+  client-cert-auth: true
+  allowed-cn: [actcd-peer]
+"""
 A, ROOTS = Path("certs/a.example.org/member.pem"), Path("certs/users/root.pem")
 
 
 @pytest.fixture
 def cert(tmp_path, monkeypatch, capsys):
-    """Run the command in an empty folder with the file for systemd. Return its output."""
+    """Run the command in an empty folder with a file that has the sections for TLS. Return its output."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("ETCD_CONFIG_FILE", "actcd.yaml")
-    Path("actcd.yaml").write_text(SHIPPED)
+    Path("actcd.yaml").write_text(SECTIONS)
 
     def command(*arguments, code=0):
         assert run(TOOLS["cert"], arguments) == code
@@ -80,6 +93,40 @@ def test_the_first_run_says_where_each_file_goes_and_keeps_keys_private(cert):
     assert [path.stat().st_mode & 0o777 for path in contents() if path.suffix == ".key"] == [0o600] * 5
     assert holder(A) == ("actcd-peer", ["a.example.org", "localhost", "127.0.0.1", "::1"])
     assert holder(ROOTS) == ("root", [])
+
+
+def test_a_list_alone_gets_the_line_to_add_and_root_with_its_variables(cert):
+    Path("actcd.yaml").write_text(LISTED)
+    output = cert()
+    assert "Warning" not in output
+    assert (
+        "  needs certs/ca.pem and the folder certs/b.example.org in the folder certs beside its actcd.yaml\n" in output
+    )
+    line, variables = re.search(r"Add this line.*\n  (.*)\n.*\n(?s:(.*))", output).groups()
+    shell = f"{variables}echo $ETCDCTL_ENDPOINTS; ls $ETCDCTL_CACERT $ETCDCTL_CERT $ETCDCTL_KEY"
+    endpoints = subprocess.check_output(["sh", "-ec", shell], text=True).split()[0]
+    assert endpoints == ",".join(f"https://{name}.example.org:2379" for name in "abc")
+    Path("actcd.yaml").write_text(LISTED + line)
+    assert "Add this line" not in cert()
+    check_files(load_file("actcd.yaml", THIS_MACHINE._replace(host_name=lambda: "b")).config)
+
+
+def test_the_setting_names_the_folder_and_a_renewal_includes_root(cert):
+    Path("etc").mkdir()
+    Path("etc/my.yaml").write_text(f"{LISTED}certificates: pki\nlisten-client-urls: https://0.0.0.0:443")
+    assert "ENDPOINTS=https://a.example.org:443," in cert("--config-file=etc/my.yaml")
+    assert (Path("etc/pki/users/root.key").exists(), Path("certs").exists()) == (True, False)
+    assert "The user root: renewed" in cert("--config-file=etc/my.yaml", "--renew")
+
+
+def test_a_member_without_its_files_names_the_command(cert):
+    Path("actcd.yaml").write_text(f"{LISTED}certificates: certs")
+    cert()
+    shutil.rmtree("certs/a.example.org")
+    configs = {name: load_file("actcd.yaml", THIS_MACHINE._replace(host_name=name.lower)).config for name in "abx"}
+    with pytest.raises(TlsConfigurationError, match=r"lacks \S*/a.example.org/member.pem, .*`actcd cert --config-file"):
+        check_files(configs["a"])
+    assert configs["x"].security == configs["b"].security, "a command without a seat takes the files that are there"
 
 
 def test_strict_verification_accepts_members_and_users_but_no_other_host(cert):
@@ -141,7 +188,7 @@ def test_a_second_run_adds_only_new_members_and_they_get_the_earlier_hosts(cert)
     before = contents()
     assert cert().count("unchanged") == 4
     Path("actcd.yaml").write_text(
-        SHIPPED.replace("- c=", "- d=https://10.0.0.4:2380\n- e=https://[fd00::5]:2380\n- c=")
+        SECTIONS.replace("- c=", "- d=https://10.0.0.4:2380\n- e=https://[fd00::5]:2380\n- c=")
     )
     cert()
     assert changed(before) == [f"{host}/member.{end}" for host in ("10.0.0.4", "fd00__5") for end in ("key", "pem")]
@@ -279,7 +326,7 @@ def test_the_flags_of_a_user_are_quoted_for_the_shell(cert):
 
 def test_a_members_own_file_adds_its_advertised_name_but_not_its_host_to_the_others(cert):
     urls = "https://b.example.org:2379,https://Public.example.org:2379"
-    Path("actcd.yaml").write_text(f"{SHIPPED}name: b\nadvertise-client-urls: {urls}\n")
+    Path("actcd.yaml").write_text(f"{SECTIONS}name: b\nadvertise-client-urls: {urls}\n")
     cert("--host", "[fd00::9]")
     assert holder(A).hosts == ["a.example.org", "localhost", "127.0.0.1", "::1", "public.example.org", "fd00::9"]
 

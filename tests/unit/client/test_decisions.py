@@ -55,14 +55,12 @@ def test_invalid_endpoints_are_rejected(text: str) -> None:
 
 def test_endpoints_come_from_the_program_or_from_its_environment() -> None:
     """Lists, strings with commas and blanks, both variables, and the default."""
-    assert list(map(str, read_endpoints(" a:1, b:2 ,", {"ETCD_ENDPOINTS": "c"}))) == ["a:1", "b:2"]
-    assert list(map(str, read_endpoints(["a:1", "a:1"], {}))) == ["a:1"]
-    assert list(map(str, read_endpoints(None, {"ETCD_ENDPOINTS": "", "ETCDCTL_ENDPOINTS": "c"}))) == ["c:2379"]
-    assert list(map(str, read_endpoints(None, {}, tls=True))) == ["https://127.0.0.1:2379"]
+    assert list(map(str, read_endpoints(" a:1, b:2 ,"))) == ["a:1", "b:2"]
+    assert list(map(str, read_endpoints(["a:1", "a:1"]))) == ["a:1"]
     with pytest.raises(ValueError, match="no endpoint"):
-        read_endpoints([], {})
+        read_endpoints([])
     with pytest.raises(ValueError, match="not a list or a tuple"):
-        read_endpoints([("a", 2379)], {})
+        read_endpoints([("a", 2379)])
 
 
 def test_the_endpoint_that_serves_is_asked_first() -> None:

@@ -60,8 +60,10 @@ def test_version_needs_a_valid_command_line() -> None:
 
 
 @pytest.mark.parametrize("arguments", [["-h"], ["--help"], ["--name=a", "-help"]])
-def test_help_names_every_flag(arguments: list[str]) -> None:
+def test_help_names_every_flag_under_the_name_etcd(arguments: list[str], monkeypatch) -> None:
     """Help is generated from the schema, and shows each flag with its default."""
+    monkeypatch.setattr("sys.argv", ["/usr/bin/etcd"])
+    monkeypatch.setattr("os.isatty", lambda _: False)
     command = parse(arguments, {}, MACHINE)
     assert isinstance(command, ShowHelp)
     entries = {entry.split()[0]: " ".join(entry.split()) for entry in command.text.split("\n  --")[1:]}
@@ -69,7 +71,6 @@ def test_help_names_every_flag(arguments: list[str]) -> None:
         default = f" (default {setting.default_text})" if setting.default_text else ""
         assert setting.meaning + default in entries[setting.name]
     assert re.findall(r"^(\w[^\n]*):$", command.text, re.MULTILINE) == [
-        "Commands",
         "Member",
         "Clustering",
         "Security",
@@ -85,9 +86,10 @@ def test_help_names_every_flag(arguments: list[str]) -> None:
     ]
 
 
-def test_help_begins_with_one_screen_that_has_each_command_once():
-    text, screen = parse(["--help"], {}, MACHINE)
-    assert text == f"{screen}\n\n{parse(['help', 'flags'], {}, MACHINE).text}"
+def test_help_is_one_screen_that_has_each_command_once():
+    (screen,) = parse(["--help"], {}, MACHINE)
+    assert all(each in screen for each in ("manual", "Extensions", "actcd help flags"))
+    assert "--listen-client-urls" in parse(["help", "flags"], {}, MACHINE).text
     assert len(screen.splitlines()) < 24
     assert max(map(len, screen.splitlines())) < 80
     assert sorted(" ".join(GROUPS.values()).split()) == sorted({each.name for each in program().commands})
@@ -138,7 +140,7 @@ def test_help_and_version_are_commands_too() -> None:
         '"hashkw" is not a valid flag',
         'there is no command "hashkw"',
         "did you mean 'actcd hashkv'?",
-        "'actcd --help' lists the commands and flags",
+        "'actcd --help' lists the commands, and 'actcd help flags' the flags",
     )
 
 

@@ -70,7 +70,7 @@ def _companions(name):
         side, listener = ("peer-", "peer") if name.startswith("peer-") else ("", "client")
         urls = {f"listen-{listener}-urls": "https://127.0.0.1:1", "advertise-client-urls": "https://127.0.0.1:1"}
         return {f"{side}{each}-file": "x" for each in ("cert", "key", "trusted-ca")} | urls
-    return {}
+    return {"members": "a=https://a:2380"} if name == "certificates" else {}
 
 
 def _give_setting(declared, place, text):

@@ -431,7 +431,18 @@ def test_warnings_and_errors_have_an_event_id() -> None:
     assert list(lines_of(stream)[0]) == ["level", "ts", "caller", "msg", "event", "took_s", "took"]
 
 
-def test_a_terminal_gets_no_control_characters_and_no_endless_fields() -> None:
+@pytest.mark.parametrize(
+    ("stream", "no_color", "level"),
+    [(Terminal, "", "\x1b[31merror\x1b[0m"), (Terminal, "1", "error"), (io.BytesIO, "", "error")],
+)
+def test_levels_have_colour_only_on_a_terminal_that_wants_it(monkeypatch, stream, no_color, level) -> None:
+    monkeypatch.setenv("NO_COLOR", no_color)
+    logger_on(output := stream(), log_format="console").error("x")
+    assert output.getvalue().decode().split("\t")[1] == level
+
+
+def test_a_terminal_gets_no_control_characters_and_no_endless_fields(monkeypatch) -> None:
+    monkeypatch.setenv("NO_COLOR", "1")
     stream = Terminal()
     logger_on(stream).warning("x", user="\x9b2J\N{RIGHT-TO-LEFT OVERRIDE}" + "a" * 100_000)
     line = stream.getvalue().decode()
