@@ -145,8 +145,8 @@
 
 # Security
 
-# The folder of actcd cert, from the folder of this file on. It needs the list members, and turns on TLS for clients
-# and members, required client certificates, and authentication.
+# The folder of actcd cert; a relative path begins beside this file. It needs the list members, and turns on TLS for
+# clients and members, required client certificates, and authentication.
 #certificates: ''
 # Validity of certificates that are generated at the start, in years.
 #self-signed-cert-validity: 1

@@ -64,7 +64,7 @@ def weakening(values: Mapping[str, Any]) -> Iterator[Fault]:
             rule = f"{name} has {url}, but {CERTIFICATES} requires TLS: write {url.scheme}s:// instead"
             yield Fault(name, None, rule)
     for name, required in (_barriers(values[CERTIFICATES]) | {"peer-cert-allowed-hostname": ()}).items():
-        if values.get(name, required) != required:
+        if values.get(name, "") not in (required, "", ()):
             key = BY_NAME[name].setting.file_key
             yield Fault(key, None, f"{key} would replace a check of {CERTIFICATES}: remove one of the two")
 

@@ -274,6 +274,7 @@ OWN_TESTS = {
             "listen-peer-urls",
             *barriers.SETTINGS,
         ],
+        "test_the_setting_certificates_admits_only_users_as_clients_and_only_members_as_peers": ["certificates"],
         "test_outgoing_connections_verify_the_server_and_show_their_certificate": [
             "peer-client-cert-file",
             "peer-client-key-file",

@@ -3,6 +3,7 @@
 Clients and peers have different authorities, lists and names, so a setting that is taken from the other side fails.
 """
 
+import json
 import socket
 import ssl
 from contextlib import ExitStack, closing
@@ -12,16 +13,29 @@ import pytest
 import structlog
 
 from actcd import Client
+from actcd.cli.cert.authority import Authority as OwnAuthority
+from actcd.cli.cert.authority import Holder, new_key
 from actcd.cli.serve import grpc_proxy, v2_proxy
 from actcd.cli.serve.declarations import GRPC_PROXY, read_start
+from actcd.client import PermissionDenied
 from actcd.config.grpc_proxy import ProxyFlags
 from actcd.daemon.bootstrap.discovery import find_peers
 from actcd.daemon.discovery.cancellation import StopToken
 from actcd.daemon.tls.load import load_member_tls
 from actcd.net.tls.context import trusting_context
+from tests.e2e.forked import run_command
 from tests.e2e.given_settings import as_config, as_file, as_flags
 from tests.e2e.grpc_proxies import GrpcProxy, actcd_proxy
-from tests.e2e.harness import START_TIMEOUT_S, Server, actcd, initial_cluster, reserve_port, running, wait_for
+from tests.e2e.harness import (
+    START_TIMEOUT_S,
+    Server,
+    actcd,
+    initial_cluster,
+    reserve_neighbours,
+    reserve_port,
+    running,
+    wait_for,
+)
 from tests.e2e.security.barriers import GROUPS, HEADERS
 from tests.support.pki import Authority
 
@@ -157,6 +171,41 @@ def test_each_barrier_refuses_its_caller_at_each_listener(pki, server, tmp_path,
                 assert (named == 403, other) == (kind == "grpc-proxy", 403), listener
         for header, accepted, other, status in HEADERS.values() if kind in FOR_BROWSERS else ():
             assert [status_with(ports[FOR_BROWSERS[kind]], header, each) for each in (other, accepted)] == [status, 101]
+
+
+def test_the_setting_certificates_admits_only_users_as_clients_and_only_members_as_peers(tmp_path):
+    with reserve_neighbours() as (client_port, peer_port), closing(Server(actcd(), tmp_path)) as member:
+        settings = {"name": "a", "members": f"a=https://127.0.0.1:{peer_port}", "certificates": "certs"}
+        member.config = lambda: member.chosen_settings() | settings | {"data-dir": str(member.data_dir)}
+        member.file.write_text(json.dumps(member.config()))
+        assert run_command(["cert", f"--config-file={member.file}", "--user=ann"], {}).returncode == 0
+        certs = member.file.with_name("certs")
+        Authority(tmp_path).issue("foreign", common_name="actcd-peer")
+        signer = OwnAuthority((certs / "ca.pem").read_bytes(), (certs / "ca.key").read_bytes())
+        (tmp_path / "server.key").write_bytes(key := new_key())
+        (tmp_path / "server.pem").write_bytes(signer.sign(Holder("web", ["127.0.0.1"]), key, 1))
+        stems = {name: certs / "users" / name for name in ("root", "ann")} | {"member": certs / "127.0.0.1/member"}
+        stems |= {name: tmp_path / name for name in ("foreign", "server")}
+
+        def client(name):
+            files = {"ca": certs / "ca.pem", "cert": f"{stems[name]}.pem", "key": f"{stems[name]}.key"}
+            return Client(f"127.0.0.1:{client_port}", **files, timeout=START_TIMEOUT_S)
+
+        def admitted(port):
+            contexts = {name: trusting_context(certs / "ca.pem") for name in ("nobody", *stems)}
+            for name, stem in stems.items():
+                contexts[name].load_cert_chain(f"{stem}.pem", f"{stem}.key")
+            return {name for name, context in contexts.items() if is_served(port, context)}
+
+        member.launch()
+        for name in ("ann", "member"):  # the very first request is checked
+            with client(name) as stranger, pytest.raises(PermissionDenied):
+                stranger.put("key", "value")
+        with client("root") as root:
+            root.admin.add_role("shop")
+        assert admitted(client_port) == set(stems) - {"foreign"}
+        assert admitted(peer_port) == {"member"}
+        assert {json.loads(line)["local_member_name"] for line in member.log_path.read_text().splitlines()} == {"a"}
 
 
 # -- outgoing connections --------------------------------------------------------------------------------------------
