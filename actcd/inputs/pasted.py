@@ -8,7 +8,9 @@ from typing import Final
 _CURLY_QUOTES: Final = "\u201c\u201d\u201e\u2018\u2019\u201a\u00ab\u00bb\u2039\u203a"
 _REAL_STAR: Final = r"\*"
 LONG_DASHES: Final = "\u2010\u2011\u2012\u2013\u2014\u2015\u2212\ufe58\ufe63\uff0d"
-_INVISIBLE: Final = "\u00a0\u00ad\u202f\u200b\u200e\u200f\u2060\ufeff"
+_INVISIBLE: Final = (
+    "\u00a0\u00ad\u202f\u200b\u200e\u200f\u2060\ufeff\u202a\u202b\u202c\u202d\u202e\u2066\u2067\u2068\u2069"
+)
 
 _PLACEHOLDER: Final = r"\$[{(A-Za-z_]|\{\{|<[\w -]+>|^%\w+%"
 """Compiled at its first use, which most processes never reach."""

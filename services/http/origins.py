@@ -46,7 +46,7 @@ def without_foreign_cookies(request: HttpRequest, origins: Container[str], own_n
 
 def is_own_host(host: str, own_names: Container[str]) -> bool:
     """Whether *host* certainly means this machine, whatever DNS says: an address, localhost, or one of *own_names*."""
-    if host == "localhost" or host in own_names:
+    if (name := host.lower()) == "localhost" or name in own_names:
         return True
     try:
         ip_address(host)

@@ -376,7 +376,7 @@ def discovered(flags: ProxyFlags, logger: structlog.stdlib.BoundLogger) -> list[
 
 def upstream_tls_files(flags: ProxyFlags, urls: Sequence[str]) -> TlsFiles | None:
     """Return the TLS files for connections to the members; None without TLS."""
-    if urls[0].lower().startswith("http://"):  # the first endpoint decides, as in etcd's client
+    if all(url.lower().startswith("http://") for url in urls):  # beside others, logins must not go there in clear text
         return None
     secure = [url for url in urls if url.lower().startswith(("https://", "unixs://"))]
     if not (flags.cert or flags.cacert or flags.insecure_skip_tls_verify or secure):

@@ -72,7 +72,7 @@ class ExtensionActors:
             methods={path: number for number, each in numbered for path in each.declared.methods},
             streams={path: number for number, each in numbered for path in each.declared.streams},
             pages={path: number for number, each in numbered for path in each.declared.pages},
-            hosts=frozenset(host for each in extensions for host in each.declared.hosts),
+            hosts=frozenset(host.lower() for each in extensions for host in each.declared.hosts),
             observes=any(each.make.observes_calls for each in extensions),
             required=frozenset(each.name for each in extensions if each.required_log),
             closed=frozenset(

@@ -220,3 +220,37 @@ def test_a_killed_run_leaves_no_server_and_the_next_one_removes_only_its_files(f
         assert set(tmp_path.glob("actcd-*")) > kept
         assert "1 passed" in run_pytest(tmp_path, "def test_next(etcd): pass")
         assert set(tmp_path.glob("actcd-*")) == kept
+
+
+SECURED = """
+import asyncio, subprocess, sys, pytest
+from actcd.client import AsyncClient, Client, EtcdError
+
+pytestmark = pytest.mark.etcd(tls=True, auth=True, data={"seed": "1"})
+
+async def read():
+    async with AsyncClient(timeout=40) as client:
+        return (await client.get("a")).text
+
+def program():
+    with Client(timeout=40) as client:
+        client.put("a", "1")
+    command = [sys.executable, "-m", "actcd", "get", "a", "--dial-timeout=40s", "--command-timeout=40s"]
+    assert (asyncio.run(read()), subprocess.check_output(command)) == ("1", b"a\\n1\\n")
+
+def test_a_node(etcd):
+    program()
+
+def test_a_cluster(etcd_cluster):
+    for node in etcd_cluster.nodes:
+        with Client(node.url, ca=etcd_cluster.cacert, timeout=40) as nobody, pytest.raises(EtcdError, match="user"):
+            nobody.get("seed", local=True)
+    with etcd_cluster.leader.kill():
+        assert etcd_cluster.leader
+        program()
+    assert etcd_cluster.client.get("seed").text == "1"
+"""
+
+
+def test_the_marks_tls_and_auth_need_no_change_of_the_program(tmp_path):
+    assert "2 passed in" in run_pytest(tmp_path, SECURED, ETCDCTL_CERT="/prod/root.pem", ETCDCTL_PASSWORD="prod")

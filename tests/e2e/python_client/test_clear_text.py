@@ -54,3 +54,11 @@ def test_only_etcdctl_logs_in_at_a_member_without_tls(member, monkeypatch, name)
         else:
             with pytest.raises(CommandError, match=REFUSED):
                 client.call(METHODS["Range"], RangeRequest(key=b"a"))
+
+
+def test_a_command_with_tls_skips_http_also_at_the_first_place(member, secure_options):
+    options = json.loads(secure_options)
+    files = {name: options.get(name) for name in ("ca", "cert", "key")}
+    settings = Settings(user="root", password="secret", connect_timeout_s=WAIT_S, timeout_s=WAIT_S, **files)
+    with CommandClient([f"http://{member.endpoint}", options["endpoints"]], settings) as client:
+        client.call(METHODS["Range"], RangeRequest(key=b"a"))

@@ -59,6 +59,7 @@ FORMS = [
     (PATHS, "/srv/x\u200b", AS_TYPED, "invisible"),
     (PATHS, "/srv/at 9\u202fAM", AS_TYPED, ""),
     ((Input.PREFIX,), "/services/\u200b", None, "invisible"),
+    ((Input.PREFIX,), "/services/\u202c", None, "invisible"),
     ((Input.PREFIX,), "/services/", None, ""),
     ((Input.PREFIX,), "/größe/a b/$/", None, ""),
     ((Input.PREFIX,), "$SYS/", None, ""),

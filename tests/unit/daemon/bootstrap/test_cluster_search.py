@@ -37,6 +37,7 @@ def search(folder, text, *extensions):
         NEVER,
         f"{NEVER}\ninitial-cluster: default=http://localhost:2380",
         *("members:", "members: []", "members: ''", "members:\nfound-cluster: when-all-empty"),
+        *("members:\ninitial-cluster:", "members: ''\ndiscovery-srv: ''"),
         *("--members=", "ETCD_MEMBERS"),
     ],
 )
@@ -53,7 +54,7 @@ def test_never_and_an_empty_list_prevent_an_empty_start_but_no_restore_and_no_re
         "name: default",
         f"{NEVER}\ninitial-cluster-state: existing",
         "members: []\ninitial-cluster: default=http://localhost:2380",
-        "members: []\ninitial-cluster: ''",  # the sample file with every key
+        "members: []\ninitial-cluster: ''\nfound-cluster: when-all-empty",  # the sample file with every key
     ],
 )
 def test_a_first_start_a_join_and_an_empty_list_beside_another_source_continue(tmp_path, text):

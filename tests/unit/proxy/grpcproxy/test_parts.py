@@ -117,14 +117,15 @@ def test_bad_flags_have_a_clear_error(arguments: list[str], text: str) -> None:
 @pytest.mark.parametrize(
     ("endpoints", "secure"),
     [
-        (["http://a:1", "https://b:1"], False),
+        (["http://a:1", "https://b:1"], True),
+        (["http://a:1", "http://b:1"], False),
         (["HTTP://a:1"], False),
         (["https://a:1"], True),
         (["HTTPS://a:1"], True),
         (["a:1"], True),
     ],
 )
-def test_the_scheme_of_the_first_endpoint_decides_on_tls(endpoints: list[str], secure: bool) -> None:
+def test_only_http_for_all_endpoints_turns_tls_off(endpoints: list[str], secure: bool) -> None:
     """A proxy with a certificate reaches members that serve without TLS.  Without a scheme, the certificate decides."""
     flags = read_flags(["start", "--cert=c", "--key=k", "--cacert=a"])
     assert (upstream_tls_files(flags, endpoints) is not None) is secure

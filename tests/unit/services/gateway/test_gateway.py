@@ -313,6 +313,7 @@ def test_browsers_may_call_from_the_configured_origins() -> None:
         pytest.param({"host": "[::1]:1", "origin": "http://[::1]:1"}, 200, id="own address in IPv6"),
         pytest.param({"host": "localhost:1", "origin": "http://localhost:1"}, 200, id="localhost"),
         pytest.param({"host": "own:1", "origin": "http://own:1"}, 200, id="own name"),
+        pytest.param({"host": "OWN:1", "origin": "http://OWN:1"}, 200, id="own name in capitals"),
         pytest.param({"host": "own.site:1", "origin": "http://own.site:1"}, 403, id="rebinding"),
         pytest.param({"host": "site:1", "origin": "https://site:1"}, 403, id="rebinding after TLS"),
         pytest.param({"host": "any:1", "origin": "https://any:1", "secure": True}, 200, id="any name with TLS"),
