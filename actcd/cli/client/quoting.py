@@ -11,9 +11,15 @@ import re
 from typing import Final, NoReturn
 
 _ESCAPES: Final = {"a": 7, "b": 8, "f": 12, "n": 10, "r": 13, "t": 9, "v": 11, "\\": 92, '"': 34}
-_NAMES: Final = {code: f"\\{letter}" for letter, code in _ESCAPES.items()}
-_SPECIAL: Final = re.compile(r"[^ !#-\[\]-~]")
-"""Double quotes, backslashes, and all characters other than printable ASCII."""
+_GO_SPELLINGS: Final = (
+    ("\\\\", "\0"),  # escaped backslashes are set aside, so that each other one begins an escape
+    *((r"\'", "'"), ('"', r"\"")),
+    *((r"\x07", r"\a"), (r"\x08", r"\b"), (r"\x0b", r"\v"), (r"\x0c", r"\f")),
+    *((r"\x8", r"\u008"), (r"\x9", r"\u009"), (r"\xa", r"\u00a")),
+    (r"\udc", r"\x"),  # bytes that are not UTF-8
+    ("\0", "\\\\"),
+)
+"""The replacements that turn the result of repr() into Go's format, in their order."""
 _WORD: Final = re.compile(r""""(?:[^"\\]|\\.)*"|'[^']*'|[^'"\s]\S*[^'"\s]?""")
 _PART: Final = re.compile(
     r'\\(?:x(?P<x>[0-9a-fA-F]{2})|u(?P<u>[0-9a-fA-F]{4})|U(?P<U>[0-9a-fA-F]{8})|(?P<o>[0-7]{3})|(?P<e>[abfnrtv\\"]))'
@@ -26,20 +32,11 @@ class QuotingError(ValueError):
 
 
 def quote(value: bytes) -> str:
-    """Return *value* in double quotes, in Go's format ``%q``."""
-    return f'"{_SPECIAL.sub(_escaped, value.decode(errors="surrogateescape"))}"'
-
-
-def _escaped(found: re.Match[str]) -> str:
-    character = found[0]
-    code = ord(character)
-    if code in _NAMES:
-        return _NAMES[code]
-    if 0xDC80 <= code <= 0xDCFF:  # a byte that is not UTF-8
-        return f"\\x{code - 0xDC00:02x}"
-    if character.isprintable():
-        return character
-    return f"\\x{code:02x}" if code < 0x80 else f"\\u{code:04x}" if code < 0x10000 else f"\\U{code:08x}"
+    """Return *value* in double quotes, in Go's format ``%q``. repr() escapes the same characters, at the speed of C."""
+    text = repr(value.decode(errors="surrogateescape") + '"')[1:-2]  # the added quote makes it use single ones
+    for python, go in _GO_SPELLINGS:
+        text = text.replace(python, go)
+    return f'"{text}"'
 
 
 def unquote(text: str) -> bytes:

@@ -25,7 +25,6 @@ VALUE_FIELD: Final = "value_base64"
 """JSON has no bytes, so an object with these fields takes the place of such a value."""
 
 _PLAIN: Final = re.compile(rb"(?!(?i:y|n|yes|no|on|off|true|false|null)\Z)(?=[A-Za-z/])(?:[ :]?[\w./@=+-]++)++")
-_LINE: Final = re.compile(rb"[^\n]*\n|[^\n]+")
 _SIMPLE_KEY_BYTES_MAX: Final = 1000
 """A key of more than 1,024 characters needs a question mark."""
 
@@ -55,8 +54,10 @@ def _lines(value: bytes) -> str:
     is_visible = all(line.replace("\t", " ").isprintable() and line == line.rstrip() for line in lines)
     if is_visible and lines[-1] and not body[0].isspace():
         return ("|-" if body == text else "|") + "".join(f"\n  {line}" if line else "\n" for line in lines)
-    escaped = (quote(line)[1:-1] for line in _LINE.findall(value))
-    return '"' + "\\\n  ".join(f"\\{line}" if line.startswith(" ") else line for line in escaped) + '"'
+    quoted = quote(body.encode()).replace("\\\\", "\0")  # without escaped backslashes, each \n is a line end
+    broken = quoted.replace(r"\n", "\\n\\\n  ").replace("\n   ", "\n  \\ ").replace("\0", "\\\\")
+    opened = '"\\ ' + broken[2:] if body.startswith(" ") else broken
+    return opened if body == text else opened[:-1] + '\\n"'
 
 
 def json_pieces(pairs: Iterable[tuple[bytes, bytes]]) -> Iterator[str]:

@@ -175,6 +175,14 @@ def test_quotes_lose_nothing(value: bytes) -> None:
     assert unquote(quote(value)) == value
 
 
+def test_quoting_has_the_escapes_of_go():
+    value = "\a\b\f\n\r\t\v\0\x7f\x80\x9f\xa0\xad\u2028\U000e0001é'\"\\x07\\'".encode() + b"\x80\xff"
+    assert (
+        quote(value) == r""""\a\b\f\n\r\t\v\x00\x7f\u0080\u009f\u00a0\u00ad\u2028\U000e0001é'\"\\x07\\'\x80\xff""" + '"'
+    )
+    assert quote(b"'") == '"\'"'
+
+
 @pytest.mark.parametrize("text", ['"', '"a', "a", '"\\q"', '"\\x1"', '"\\UFFFFFFFF"', '"a"b"', '"\\777"'])
 def test_bad_quotes(text: str) -> None:
     """A malformed value must not be written."""
