@@ -8,7 +8,7 @@ from contextlib import nullcontext, suppress
 from operator import attrgetter
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client.errors import EXIT_INTERRUPTED, EXIT_INVALID_INPUT, CallError, CommandError
+from actcd.cli.client.errors import EXIT_INTERRUPTED, EXIT_INVALID_INPUT, CallError, CommandError, report
 from actcd.cli.client.options import GLOBAL, HEX, WRITE_OUT, lasting_client_of
 from actcd.cli.client.usage_output import put_text
 from actcd.cli.command import BadArguments, Command, Word
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from actcd.cli.client.connection import CommandClient
     from actcd.cli.command import Invocation
-    from actcd.cli.keys.file_reader import Entry, KeyFile
+    from actcd.cli.keys.entries import Entry, KeyFile
     from actcd.cli.keys.plan import Change, Plan
 
 _PREFIX = text_option("prefix", "The prefix of all keys in the file", kind=Input.PREFIX)
@@ -41,7 +41,7 @@ _DEST_PREFIX = text_option("dest-prefix", "Replacement of that prefix in the clu
 _NO_DEST_PREFIX = switch("no-dest-prefix", "Remove that prefix in the cluster")
 _PRUNE = switch("prune", "Delete the keys that the file lacks, below --dest-prefix or else --prefix")
 _EXACT = switch("exact-prefixes", "Accept prefixes that seem to lack a last slash, or to have one too many")
-_LEASED = switch("leased", "Also change and delete keys that have a lease. A changed key keeps its lease")
+_LEASED = switch("leased", "Also change and delete keys that have a lease, which they keep, and import those of a dump")
 _YES = switch("yes", "Do not ask")
 _DRY_RUN = switch("dry-run", "Only show the changes")
 
@@ -57,7 +57,9 @@ def _import(given: Invocation) -> None:
     prefix, there = _prefixes(given)
     name = "standard input" if given.word(0) in _STANDARD_INPUT else given.word(0)
     file = _read_file(given.word(0), name)
-    wanted = _wanted(file, name, prefix, there)
+    if file.leased and not given[_LEASED]:
+        report(f"left out {keys_text(len(file.leased))} with a lease in the dump: --leased imports such keys")
+    wanted = _wanted([*file.entries, *file.leased] if given[_LEASED] else file.entries, name, prefix, there)
     _refuse_slip(given, move_slip(wanted, prefix, there))
     with lasting_client_of(given) as client:
         with ProgressLine() as progress:
@@ -117,10 +119,10 @@ def _read_file(path: str, name: str) -> KeyFile:
     return file
 
 
-def _wanted(file: KeyFile, name: str, prefix: bytes, there: bytes) -> dict[bytes, bytes]:
+def _wanted(entries: Sequence[Entry], name: str, prefix: bytes, there: bytes) -> dict[bytes, bytes]:
     """Return the keys of the file, moved from *prefix* to *there*, and their values."""
     wanted: dict[bytes, Entry] = {}
-    for entry in file.entries:
+    for entry in entries:
         key = there + entry.key.removeprefix(prefix)
         first = wanted.setdefault(key, entry)
         if not entry.key.startswith(prefix):
@@ -244,9 +246,9 @@ def _write_in_parts(client: CommandClient, changes: Sequence[Change]) -> None:
 
 IMPORT = Command(
     "import",
-    "Apply a YAML or JSON file of keys and values, such as one of 'actcd export'.\n\nIt shows the changes and asks. "
-    "It writes only keys that differ, and none that has changed since that preview. An import that fits into one "
-    "transaction is atomic. A larger one says so, and is completed by running it again.",
+    "Apply a YAML or JSON file of keys and values, such as one of 'actcd export' or 'etcdctl get -w json'.\n\nIt "
+    "shows the changes and asks. It writes only keys that differ, and none that has changed since that preview. An "
+    "import that fits into one transaction is atomic. A larger one says so, and is completed by running it again.",
     _import,
     (Word("FILE", "The file; - is standard input", kind=Input.READ_PATH),),
     (_PREFIX, _DEST_PREFIX, _NO_DEST_PREFIX, _PRUNE, _EXACT, _LEASED, _YES, _DRY_RUN, SHOW_VALUES),

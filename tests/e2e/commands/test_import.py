@@ -118,6 +118,18 @@ def test_keys_with_a_lease_are_touched_only_on_request(node):
         assert node.client.get("/a/service").lease == lease.id
 
 
+def test_a_dump_is_imported_without_its_leased_keys_unless_they_are_wanted(node):
+    node.put({"/a/key": "v", "/a/empty": ""})
+    with node.client.lease(600) as lease:
+        node.client.put("/a/lock", "held", lease=lease)
+        text, _ = run(node, "get /a/ --prefix -w json")
+    line = "import - --prefix=/a/ --dest-prefix=/b/ --yes"
+    assert "left out 1 key with a lease" in run(node, line, text)[1]
+    assert node.dump("/b/") == {"/b/key": "v", "/b/empty": ""}
+    assert run(node, f"{line} --leased", text)[1] == ""
+    assert (node.dump("/b/lock"), node.client.get("/b/lock").lease) == ({"/b/lock": "held"}, 0)
+
+
 @pytest.mark.parametrize(
     ("flags", "text", "code", "error"),
     [

@@ -6,6 +6,8 @@ from random import Random
 import pytest
 import yaml
 
+from actcd.cli.keys import yaml_reader
+from actcd.cli.keys.entries import KeyFile
 from actcd.cli.keys.file_reader import BadKeyFile, read_key_file
 from actcd.cli.keys.file_writer import json_pieces, yaml_pieces
 from actcd.config.go_yaml import parse_yaml
@@ -84,7 +86,7 @@ def test_an_export_that_is_cut_anywhere_has_no_keys(pieces):
 
 @FORMS
 def test_an_export_of_nothing_is_not_blank(pieces):
-    assert read_key_file(written(pieces, {}), "f") == ([], False, False)
+    assert read_key_file(written(pieces, {}), "f") == KeyFile([])
 
 
 def test_a_line_can_be_added_to_an_export_of_nothing():
@@ -96,7 +98,7 @@ def test_a_line_can_be_added_to_an_export_of_nothing():
     ["a: */5 * *", "a: note: hi", 'a: "C:\\Users"', "a:1\nb: 2", "a: 1\nb:2", "{}\na: b", "```yaml\na: b\n```"],
 )
 def test_a_syntax_error_has_a_remedy(content):
-    with pytest.raises(BadKeyFile, match=r"line \d: .*`KEY: VALUE`.*single quotes"):
+    with pytest.raises(BadKeyFile, match=r"line \d: .*`KEY: VALUE`, with a space"):
         read(f"{content}\n")
 
 
@@ -137,10 +139,11 @@ def test_handwritten_yaml_without_a_last_line_end_may_be_cut(content, may_be_cut
         ("'': b\n", "line 1: a key is empty"),
         ("[a]: b\n", "line 1: a key must be a text"),
         ("[a]: {b: c}\n", "line 1: a key must be a text"),
-        ("<<: [{a: b}, c]\n", "line 1: a key must be a text"),
+        ("<<: [{a: b}]\n", "line 1: merges with << are not read"),
+        ("~: b\n", "line 1: a key must be a text"),
+        ("a: {value_base64: null}\n", "is nested"),
         ("a: {value_base64: []}\n", "is nested"),
         ('a: "b\n\nc: "d"\n', r"line 3: .* \(.* that begins in line 1\)"),
-        ("<<: b\n", "line 1: a key must be a text"),
         ("- a\n", "expected keys and values"),
         ("a=b\n", "expected keys and values"),
         ("a: b\n---\nc: d\n", "line 2: a second document"),
@@ -153,10 +156,90 @@ def test_handwritten_yaml_without_a_last_line_end_may_be_cut(content, may_be_cut
         ('{"a": "\\ud83d"}', "the escape .* is half of a character"),
         ('a: "\\ud83d"\n', "line 1: .*escape"),
         ('a: "\\UFFFFFFFF"\n', "escape"),
-        pytest.param("[" * 100, "nested too deeply", id="deep"),
+        pytest.param('{"a":' * 1_000_000, "it is nested", id="deep"),
     ],
 )
 def test_a_fault_is_named_with_its_place(content, problem):
+    with pytest.raises(BadKeyFile, match=problem):
+        read(content)
+
+
+@pytest.mark.parametrize(
+    ("start", "problem"),
+    [
+        ("- a\n- b\n", "line 1: .* a list begins"),
+        ("a:\n- b\n- c\n", "line 1: the value of a is nested"),
+        ("a:\n  b: 1\n  c: 2\n  d: 3\n  e: 4\n", "line 1: the value of a is nested"),
+        ("a:\n  b:\n    c: 1\n    d: 2\n", "line 1: the value of a is nested"),
+        ("a:\nb: c\nd: e\n", "line 1: a has no value"),
+    ],
+)
+def test_yaml_is_read_only_up_to_its_first_fault(start, problem):
+    with pytest.raises(BadKeyFile, match=problem):
+        read(start + '"a syntax error\n')
+
+
+@pytest.mark.parametrize("content", ["a:\n  b: c\n", "- a\n", "a=b\n", "<<: {a: b}\n", '{"a": {"b": 1}}', '{"a": [1]}'])
+def test_a_refused_form_gets_an_example_that_can_be_read(content):
+    with pytest.raises(BadKeyFile) as raised:
+        read(content)
+    example = str(raised.value).split("`")[1]
+    assert (read(example), example[0] == "{") == ({b"/config/db/host": b"localhost"}, content[0] == "{")
+
+
+def test_the_texts_of_aliases_count_towards_the_size_of_a_file(monkeypatch):
+    content = "a: &x éé\n*x : *x\n".encode()
+    monkeypatch.setattr(yaml_reader, "DATA_BYTES_MAX", len(content) + 8)
+    assert read(content) == {b"a": "éé".encode(), "éé".encode(): "éé".encode()}
+    with pytest.raises(BadKeyFile, match="line 2: with the texts of its aliases, the file exceeds the limit"):
+        read(content + b"\n")
+
+
+def test_bytes_in_yaml_may_have_the_form_of_json():
+    assert read("a: {key_base64: /w==, value_base64: YQ==}\nb: c\n") == {b"\xff": b"a", b"b": b"c"}
+    assert read("a: &x old\nb: &x {value_base64: YQ==}\nc: *x\n")[b"c"] == b"a"
+
+
+def dump(*kvs, **fields):
+    """Return the output of `etcdctl get -w json`, which omits empty fields."""
+    listed = {"kvs": [{"create_revision": 2, "mod_revision": 2, "version": 1} | kv for kv in kvs], "count": len(kvs)}
+    header = {"cluster_id": 1, "member_id": 2, "revision": 4, "raft_term": 2}
+    return json.dumps({"header": header} | (listed if kvs else {}) | fields).encode()
+
+
+KV = {"key": "YQ==", "value": "/w=="}
+
+
+def test_a_dump_of_etcdctl_has_its_keys_with_a_lease_apart():
+    file = read_key_file(dump(KV, {"key": "Yg=="}, {"key": "Yw==", "value": "eA==", "lease": 2**62}), "f")
+    assert file == KeyFile([(b"a", b"\xff", 0), (b"b", b"", 0)], leased=[(b"c", b"x", 0)])
+    assert read_key_file(dump(), "f") == KeyFile([], leased=[])
+    assert read(dump({"key": "YQ==", "value": ""})) == {b"a": b""}
+
+
+def test_keys_may_have_the_names_of_the_fields_of_a_dump():
+    assert read('{"header": {"value_base64": "eA=="}, "kvs": "revision"}') == {b"header": b"x", b"kvs": b"revision"}
+
+
+@pytest.mark.parametrize(
+    ("content", "problem"),
+    [
+        (dump(KV, more=True), "incomplete"),
+        (dump(KV, count=2), "incomplete"),
+        (dump(count=2), "incomplete"),
+        (dump(KV, count=[]), "incomplete"),
+        (dump({"key": "YQ=="}), "no values, as after --keys-only"),
+        (dump(deleted=1, prev_kvs=[KV]), "no list of keys"),
+        (dump(kvs="a"), "no list of keys"),
+        (dump(kvs=["a"]), "no list of keys"),
+        (dump(KV).replace(b'"count": 1', b'"kvs": []'), "no list of keys"),
+        (dump({"value": "eA=="}), "a key is empty"),
+        (dump(KV | {"value": "decoded text"}), "invalid base64 for a"),
+        (dump(KV | {"value": None}), "invalid base64 for a"),
+        (dump(KV) + b"\n" + dump(KV), "line 2: .*Write one object"),
+    ],
+)
+def test_a_dump_that_would_give_other_keys_than_its_cluster_had_is_refused(content, problem):
     with pytest.raises(BadKeyFile, match=problem):
         read(content)
 
@@ -166,11 +249,9 @@ def test_a_fault_is_named_with_its_place(content, problem):
     [
         "",
         "---\n# nothing\n",
-        "[]",
-        "<<: {a: b}\nc: !!str null\n",
+        "'<<': b\nc: !!str null\n",
         "a: first\na: last\n",
         "a: &x text\nb: *x\nc: !!str 1\nd: !!binary |\n  /w\n  ==\n",
-        "a: own\n<<: [{a: x, b: x}, {b: z, c: z}]\n",
         '{\t"\\udcff": "\\ud83d\\ude00", "a": "1", "a": "2"}',
         "%YAML 1.1\n---\n{a: 'b', }\n...\n",
     ],
