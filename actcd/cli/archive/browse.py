@@ -26,7 +26,7 @@ from actcd.cli.archive.points import noted_points
 from actcd.cli.archive.showing import (
     change_fields,
     change_line,
-    difference_line,
+    difference_text,
     item_fields,
     put_json,
 )
@@ -152,7 +152,7 @@ def _diff(given: Invocation) -> None:
         return
     put_line(f"from {described(first)} to {described(last)}: {len(found)} keys differ")
     for each in found:
-        put_line(difference_line(each))
+        put_line(difference_text(each))
 
 
 def _moment(text: str) -> Moment | None:

@@ -26,7 +26,7 @@ from actcd.cli.command import Command
 from actcd.cli.keys.applying import Result, failure_line, remedies, write_all
 from actcd.cli.keys.plan import plan_restore
 from actcd.cli.keys.present import read_prefix
-from actcd.cli.keys.showing import SHOW_VALUES, key_text, keys_text, planned_line, shows_values, value_text
+from actcd.cli.keys.showing import SHOW_VALUES, key_text, keys_text, planned_text, shows_values, value_text
 from actcd.cli.option import switch, text_option
 from actcd.cli.tools.output import put_line
 from actcd.client.items import encode
@@ -97,7 +97,7 @@ def _check_owner(archive: Archive, cluster_id: int) -> None:
 
 def _show(found: Plan, *, with_values: bool) -> None:
     for change in found.changes:
-        put_line(planned_line(change, with_values=with_values))
+        put_line(planned_text(change, with_values=with_values))
     for change in found.withheld:
         assert change.present is not None
         value = f": {value_text(change.present.value)}" if with_values else ""

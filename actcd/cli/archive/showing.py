@@ -1,4 +1,4 @@
-"""Output of archived keys: as text on one line each, and as JSON with the names of the API.
+"""Output of archived keys: as lines of text, and as JSON with the names of the API.
 
 In JSON, keys and values are in base64, as in the output of the other commands.
 """
@@ -10,7 +10,7 @@ from base64 import b64encode
 from typing import TYPE_CHECKING, Any
 
 from actcd.archive.moments import milliseconds, show_moment
-from actcd.cli.keys.showing import value_text, values_line
+from actcd.cli.keys.showing import change_text, value_text
 from actcd.cli.tools.output import put_line
 from actcd.client.items import encode
 
@@ -26,10 +26,9 @@ def change_line(change: Change) -> str:
     return f"{change.revision}  {time}  {what}"
 
 
-def difference_line(difference: Difference) -> str:
-    """Return one line of a difference: + for new keys, - for deleted ones, ~ for changed ones."""
+def difference_text(difference: Difference) -> str:
     key, before, after = difference
-    return values_line(key, None if before is None else before.value, None if after is None else after.value)
+    return change_text(key, None if before is None else before.value, None if after is None else after.value)
 
 
 def item_fields(item: Item | None) -> dict[str, Any] | None:

@@ -18,7 +18,7 @@ from actcd.cli.keys.file_reader import BadKeyFile, place, read_key_file
 from actcd.cli.keys.plan import batches, plan_import
 from actcd.cli.keys.prefix_slips import move_slip, prune_slip
 from actcd.cli.keys.present import read_keys, read_prefix
-from actcd.cli.keys.showing import SHOW_VALUES, key_text, keys_text, planned_line, shows_values
+from actcd.cli.keys.showing import SHOW_VALUES, key_text, keys_text, planned_text, shows_values
 from actcd.cli.option import switch, text_option
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.output import ProgressLine
@@ -141,7 +141,7 @@ def _show(found: Plan, *, with_values: bool) -> None:
     """Print the preview. Raises CommandError if the file cannot be applied in full."""
     changes = found.changes
     if leased := [each for each in found.withheld if each.value is not None]:
-        put_text("\n".join(f"{planned_line(each, with_values=with_values)} has a lease" for each in leased))
+        put_text("\n".join(f"~ {key_text(each.key)} has a lease" for each in leased))
         raise CommandError(
             f"{_UNCHANGED}, because the file has other values for {keys_text(len(leased))} with a lease. Remove such "
             "keys from the file, or add --leased"
@@ -150,7 +150,7 @@ def _show(found: Plan, *, with_values: bool) -> None:
     deleted_count = sum(each.value is None for each in changes)
     changed_count = len(changes) - added_count - deleted_count
     lines = [
-        *(planned_line(each, with_values=with_values) for each in changes),
+        *(planned_text(each, with_values=with_values) for each in changes),
         f"{added_count} to add, {changed_count} to change, {deleted_count} to delete, {found.same_count} unchanged",
     ]
     if found.withheld:

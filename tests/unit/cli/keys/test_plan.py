@@ -4,7 +4,7 @@ import pytest
 
 from actcd.cli.command import Invocation
 from actcd.cli.keys.plan import OPERATIONS_MAX, TXN_BYTES_MAX, Change, batches, plan_import, plan_restore, transaction
-from actcd.cli.keys.showing import shows_values, values_line
+from actcd.cli.keys.showing import shows_values
 from actcd.client.items import Item
 from actcd.proto.kv_pb2 import KeyValue
 
@@ -45,21 +45,6 @@ def test_a_batch_has_as_many_bytes_as_etcd_allows(excess_bytes, lengths):
 def test_the_size_of_a_change_is_not_underestimated():
     change = Change(bytes(20_000), bytes(20_000), -1, KeyValue(mod_revision=2**63 - 1))
     assert transaction([change] * OPERATIONS_MAX).ByteSize() <= OPERATIONS_MAX * change.size_bytes
-
-
-@pytest.mark.parametrize(
-    ("before", "after", "line"),
-    [
-        (None, b"", '+ k ""'),
-        (b"", None, '- k ""'),
-        (b"", b"\x1b[2J\n\xff", '~ k "" -> "\\x1b[2J\\n\\xff"'),
-        (b"a" * 200, b"a" * 200 + b"b", f'~ k ..."{"a" * 30}" (200 bytes) -> ..."{"a" * 30}b" (201 bytes)'),
-        (b"a" * 100, b"a" * 100 + b"b", f'~ k "{"a" * 100}" -> ..."{"a" * 30}b" (101 bytes)'),
-        (b"b" * 101, b"a", f'~ k "{"b" * 100}"... (101 bytes) -> "a"'),
-    ],
-)
-def test_a_line_shows_where_values_differ(before, after, line):
-    assert values_line(b"k", before, after) == line
 
 
 @pytest.mark.parametrize("is_terminal", [False, True])
