@@ -25,6 +25,7 @@ from actcd.cli.tools.output import ProgressLine
 from actcd.client.errors import OutcomeUnknown
 from actcd.core.prefixes import is_stray_cursor
 from actcd.core.progress import ignore_progress
+from actcd.files.errors import error_text
 from actcd.inputs.files import DATA_BYTES_MAX, read_bytes, read_rest
 from actcd.inputs.kinds import Input
 
@@ -44,16 +45,37 @@ _EXACT = switch("exact-prefixes", "Accept prefixes that seem to lack a last slas
 _LEASED = switch("leased", "Also change and delete keys that have a lease, which they keep, and import those of a dump")
 _YES = switch("yes", "Do not ask")
 _DRY_RUN = switch("dry-run", "Only show the changes")
+_EXIT_CODE = switch("exit-code", "With --dry-run, exit with 1 if there are changes, and with 2 or more after an error")
 
 _STANDARD_INPUT: Final = ("-", "/dev/stdin")
 _TERMINAL = "/dev/tty"
 _TRIED_BYTES_MAX: Final = 10 << 20
 """Larger imports are not tried as one transaction. etcd recommends no higher limit for requests."""
+_EXIT_DIFFERENT: Final = 1
+_EXIT_TROUBLE: Final = 2
+"""With --exit-code, it replaces the 1 of errors, so that a pipeline does not take an outage for drift."""
 _UNCHANGED: Final = "nothing was changed"
 _IF_INTERRUPTED: Final = "If it is interrupted, run it again to complete it."
 
 
-def _import(given: Invocation) -> None:
+def _run(given: Invocation) -> None:
+    if not given[_EXIT_CODE]:
+        _import(given)
+        return
+    if not given[_DRY_RUN]:
+        raise BadArguments("--exit-code needs --dry-run")
+    try:
+        changes = _import(given)
+    except CommandError as error:
+        raise CommandError(str(error), max(error.exit_code, _EXIT_TROUBLE)) from error
+    except OSError as error:
+        raise CommandError(error_text(error), _EXIT_TROUBLE) from error
+    if changes:
+        raise CommandError("", _EXIT_DIFFERENT)
+
+
+def _import(given: Invocation) -> Sequence[Change]:
+    """Return the changes of the preview."""
     prefix, there = _prefixes(given)
     name = "standard input" if given.word(0) in _STANDARD_INPUT else given.word(0)
     file = _read_file(given.word(0), name)
@@ -77,6 +99,7 @@ def _import(given: Invocation) -> None:
         _show(found, with_values=shows_values(given))
         if found.changes:
             _apply(given, client, found.changes)
+    return found.changes
 
 
 def _prefixes(given: Invocation) -> tuple[bytes, bytes]:
@@ -249,12 +272,13 @@ IMPORT = Command(
     "Apply a YAML or JSON file of keys and values, such as one of 'actcd export' or 'etcdctl get -w json'.\n\nIt "
     "shows the changes and asks. It writes only keys that differ, and none that has changed since that preview. An "
     "import that fits into one transaction is atomic. A larger one says so, and is completed by running it again.",
-    _import,
+    _run,
     (Word("FILE", "The file; - is standard input", kind=Input.READ_PATH),),
-    (_PREFIX, _DEST_PREFIX, _NO_DEST_PREFIX, _PRUNE, _EXACT, _LEASED, _YES, _DRY_RUN, SHOW_VALUES),
+    (_PREFIX, _DEST_PREFIX, _NO_DEST_PREFIX, _PRUNE, _EXACT, _LEASED, _YES, _DRY_RUN, _EXIT_CODE, SHOW_VALUES),
     examples=(
         "actcd import config.yaml",
         "actcd import config.yaml --prefix /config/ --prune --yes",
+        "actcd import config.yaml --prefix /config/ --prune --dry-run --exit-code",
         "actcd export /staging/ | actcd import - --prefix /staging/ --dest-prefix /production/",
     ),
     shared=tuple(option for option in GLOBAL if option not in (WRITE_OUT, HEX)),

@@ -89,6 +89,19 @@ def test_without_a_terminal_the_preview_has_only_keys(node):
     assert output.splitlines()[:3] == ["~ /a/changed", "+ /a/new", "- /a/surplus"]
 
 
+def test_the_exit_code_tells_drift_from_an_error(node, tmp_path):
+    node.put(keys := {"/a/key": "v", "/a/surplus": "v"})
+    line = "import - --prefix=/a/ --dry-run --exit-code"
+    run(node, line, "/a/key: v\n")
+    assert run(node, line, "/a/key: w\n", code=1) == ("~ /a/key\n0 to add, 1 to change, 0 to delete, 0 unchanged\n", "")
+    run(node, f"{line} --prune --yes", "/a/key: v\n", code=1)
+    run(node, line, "- a list\n", code=3)
+    assert "absent" in run(node, f"import {tmp_path}/absent --dry-run --exit-code", code=2)[1]
+    with node.refuse("Txn", "PERMISSION_DENIED"):
+        run(node, line, "/a/key: v\n", code=2)
+    assert node.dump() == keys
+
+
 def test_the_cursors_of_extensions_are_touched_only_by_their_own_prefix(node):
     node.put(keys := {"/actcd/cursors/a": "2", "/actcd/cursors/b": "2", "/a": "v"})
     text, _ = run(node, "export /")
@@ -149,6 +162,7 @@ def test_a_dump_is_imported_without_its_leased_keys_unless_they_are_wanted(node)
         ("--dest-prefix=/b --no-dest-prefix", "/a/new: v\n", 128, "exclude each other"),
         ("--prefix=/a/ --dest-prefix=/b", "/a/new: v\n", 128, "/a/new would become /bnew"),
         ("--prefix=/a/k --prune", "/a/k/new: v\n", 128, "would delete /a/key"),
+        ("--exit-code", "/a/new: v\n", 128, "needs --dry-run"),
         ("-w json", "/a/new: v\n", 1, "unknown shorthand flag"),
         ("--hex", "/a/new: v\n", 1, "unknown flag"),
     ],
