@@ -81,7 +81,7 @@ def _restore_keys(given: Invocation) -> None:
         if not found.changes:
             put_line("there is nothing to write")
         elif given[YES]:
-            _write(client, found.changes)
+            _write(client, found.changes, with_values=shows_values(given))
         else:
             put_line(f"nothing was written: add --yes to write {len(found.changes)} keys")
 
@@ -110,12 +110,12 @@ def _show(found: Plan, *, with_values: bool) -> None:
         put_line(f"{len(found.expired)} keys of ended leases are left out: --without-lease writes them")
 
 
-def _write(client: CommandClient, changes: Sequence[Change]) -> None:
+def _write(client: CommandClient, changes: Sequence[Change], *, with_values: bool) -> None:
     """Write all keys that can be written, and list the others. Raises CommandError if the server has refused any."""
     failed = [each for each in write_all(client, changes) if each.result is not Result.WRITTEN]
     put_line(f"wrote {len(changes) - len(failed)} keys")
     for each in failed:
-        put_line(failure_line(each))
+        put_line(failure_line(each, with_values=with_values))
     if count := sum(each.result is not Result.CHANGED_MEANWHILE for each in failed):
         sys.stdout.flush()
         raise CommandError(

@@ -12,7 +12,7 @@ from actcd.cli.client.errors import EXIT_INTERRUPTED, EXIT_INVALID_INPUT, CallEr
 from actcd.cli.client.options import GLOBAL, HEX, WRITE_OUT, lasting_client_of
 from actcd.cli.client.usage_output import put_text
 from actcd.cli.command import BadArguments, Command, Word
-from actcd.cli.keys.applying import Result, failure_line, remedies, write_all, write_together
+from actcd.cli.keys.applying import Result, failure_line, reason_text, remedies, write_all, write_together
 from actcd.cli.keys.denials import is_denied
 from actcd.cli.keys.file_reader import BadKeyFile, place, read_key_file
 from actcd.cli.keys.plan import batches, plan_import
@@ -190,12 +190,12 @@ def _apply(given: Invocation, client: CommandClient, changes: Sequence[Change]) 
         return
     _confirm(given)
     if sum(each.size_bytes for each in changes) <= _TRIED_BYTES_MAX or is_small:
-        if _write_atomically(client, changes):
+        if _write_atomically(client, changes, with_values=shows_values(given)):
             return
         if is_small:
             put_text(f"The server allows only smaller transactions, so this import is not atomic. {_IF_INTERRUPTED}")
             _confirm(given)
-    _write_in_parts(client, changes)
+    _write_in_parts(client, changes, with_values=shows_values(given))
 
 
 def _confirm(given: Invocation) -> None:
@@ -213,7 +213,7 @@ def _confirm(given: Invocation) -> None:
     raise CommandError(f"{_UNCHANGED}, because there is no terminal to ask: add --yes or --dry-run")
 
 
-def _write_atomically(client: CommandClient, changes: Sequence[Change]) -> bool:
+def _write_atomically(client: CommandClient, changes: Sequence[Change], *, with_values: bool) -> bool:
     """Return False if *changes* need several transactions. Raises CommandError."""
     try:
         attempt = write_together(client, changes)
@@ -232,18 +232,20 @@ def _write_atomically(client: CommandClient, changes: Sequence[Change]) -> bool:
         raise CommandError(f"{_UNCHANGED}, because keys have changed since the preview: run the import again")
     if attempt.result is Result.TOO_LARGE and len(changes) > 1:
         return False
-    raise CommandError(f"{_UNCHANGED}: {attempt.reason}")
+    raise CommandError(f"{_UNCHANGED}: {reason_text(attempt, with_values=with_values)}")
 
 
-def _write_in_parts(client: CommandClient, changes: Sequence[Change]) -> None:
+def _write_in_parts(client: CommandClient, changes: Sequence[Change], *, with_values: bool) -> None:
     """Make the puts, and if all succeed, the deletions: a key must not go before the key that replaces it exists."""
     puts = [each for each in changes if each.value is not None]
     deletions = [each for each in changes if each.value is None]
     done_count = 0
 
-    def incomplete(reason: object, steps: str = "") -> str:
-        advice = f"{steps}{'then ' if steps else ''}run the import again to complete it"
-        return f"{reason}. At least {done_count} of {len(changes)} changes are made: {advice}"
+    def advice(steps: str) -> str:
+        return f"{steps}{'then ' if steps else ''}run the import again to complete it"
+
+    def broken_off(reason: object, steps: str = "") -> str:
+        return f"{reason}. At least {done_count} of {len(changes)} changes are made: {advice(steps)}"
 
     try:
         with interruptible(), ProgressLine() as progress:
@@ -256,15 +258,26 @@ def _write_in_parts(client: CommandClient, changes: Sequence[Change]) -> None:
                     else:
                         failed.append(attempt)
                         progress.clear()
-                        put_text(failure_line(attempt))
+                        put_text(failure_line(attempt, with_values=with_values))
                 if failed:
-                    raise CommandError(incomplete(f"{keys_text(len(failed))} could not be changed", remedies(failed)))
+                    raise CommandError(f"{_balance(len(puts), len(deletions), done_count)}: {advice(remedies(failed))}")
     except CallError as error:
         steps = "get that permission or remove such keys from the file, " if is_denied(error) else ""
-        raise CommandError(incomplete(error, steps), error.exit_code) from error
+        raise CommandError(broken_off(error, steps), error.exit_code) from error
     except KeyboardInterrupt:
-        raise CommandError(incomplete("interrupted"), EXIT_INTERRUPTED) from None
+        raise CommandError(broken_off("interrupted"), EXIT_INTERRUPTED) from None
     put_text(f"changed {keys_text(done_count)}")
+
+
+def _balance(put_count: int, deletion_count: int, done_count: int) -> str:
+    """Return which changes are made, after the failed puts or the failed deletions were listed."""
+    written_count = min(done_count, put_count)
+    text = f"wrote {written_count} of {keys_text(put_count)}"
+    if deletion_count:
+        text += f", and deleted {done_count - written_count} of {deletion_count}"
+    if written_count == put_count:
+        return f"{text}. The keys that are listed above were not deleted"
+    return f"{text}. The keys that are listed above were not written{', so none was deleted' * (deletion_count > 0)}"
 
 
 IMPORT = Command(

@@ -56,7 +56,7 @@ def write_together(client: CommandClient, changes: Sequence[Change]) -> Attempt:
         succeeded = client.call(TXN, transaction(changes)).succeeded
     except CallError as error:
         if isinstance(cause := error.__cause__, EtcdError) and _GUARD_REFUSAL.match(cause.server_text):
-            return Attempt(changes, Result.REFUSED, printable(cause.server_text))
+            return Attempt(changes, Result.REFUSED, cause.server_text)
         if error.is_too_large:
             return Attempt(changes, Result.TOO_LARGE, f"{error}; raise max-request-bytes")
         if is_denied(error):
@@ -98,9 +98,16 @@ def remedies(failed: Collection[Attempt]) -> str:
     return "".join(f"{text}, " for result, text in _REMEDIES.items() if any(each.result is result for each in failed))
 
 
-def failure_line(attempt: Attempt) -> str:
+def reason_text(attempt: Attempt, *, with_values: bool) -> str:
+    """Return the server's error. That of a guard is `GUARD refuses KEY: REASON`, whose reason may quote the value."""
+    if with_values or attempt.result is not Result.REFUSED:
+        return printable(attempt.reason)
+    return f"{printable(attempt.reason.partition(': ')[0])} (--show-values prints the reason)"
+
+
+def failure_line(attempt: Attempt, *, with_values: bool) -> str:
     """Return the line for a single change that has failed."""
     key = key_text(attempt.changes[0].key)
     if attempt.result is Result.CHANGED_MEANWHILE:
         return f"left alone, because it was changed meanwhile: {key}"
-    return f"left out {key}: {printable(attempt.reason)}"
+    return f"left out {key}: {reason_text(attempt, with_values=with_values)}"

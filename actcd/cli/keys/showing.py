@@ -21,7 +21,9 @@ if TYPE_CHECKING:
     from actcd.cli.keys.plan import Change
     from actcd.client.items import Text
 
-SHOW_VALUES: Final = switch("show-values", "Print the values beside the keys")._replace(shown_default="on a terminal")
+SHOW_VALUES: Final = switch("show-values", "Print values, and the reasons of guards")._replace(
+    shown_default="on a terminal"
+)
 
 _VALUE_LENGTH_MAX: Final = 100
 """Characters that are shown of a value, or of one difference."""

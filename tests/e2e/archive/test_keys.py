@@ -151,7 +151,7 @@ def test_a_value_that_a_schema_refuses_is_listed_and_the_others_are_written(tmp_
         command = ["archive", "restore-keys", str(tmp_path), f"--endpoints={node.endpoint}", "--prefix=/s/"]
         assert program.run([*command, "--revision=2", "--yes"], LONG_TIMEOUTS) == 1
         printed = capsys.readouterr()
-        assert "wrote 100 keys\nleft out /s/010-legacy: SchemaActor refuses" in printed.out
+        assert "wrote 100 keys\nleft out /s/010-legacy: SchemaActor refuses /s/010-legacy (--show" in printed.out
         assert ("1 key could not be written: correct" in printed.err, len(node.dump("/s/"))) == (True, 100)
         source.write((b"/large", bytes(2_000_000)))
         source.save()

@@ -183,7 +183,7 @@ def test_a_seeming_slip_is_made_on_request(node):
 
 def test_a_large_import_names_the_remedy_for_a_value_that_is_too_large(node):
     error = run(node, "import - --yes", numbered(3) + f"/a/large: {'v' * 2_000_000}\n", code=1)[1]
-    assert "3 of 4 changes are made: shorten the values that are too large or raise max-request-bytes, then" in error
+    assert "wrote 3 of 4 keys. The keys that are listed above were not written: shorten the values that are" in error
 
 
 def test_the_variables_of_refused_flags_are_ignored(node):
@@ -262,7 +262,7 @@ def test_a_large_import_passes_a_changed_key_but_then_deletes_nothing(node, monk
         after_the_preview(patch, lambda: node.put({"/a/005": "theirs"}))
         output, error = run(node, line, numbered(200), code=1)
     assert output.endswith("changed meanwhile: /a/005\n")
-    assert ("199 of 201 changes" in error, node.dump()["/a/005"], len(node.dump())) == (True, "theirs", 201)
+    assert ("wrote 199 of 200 keys" in error, node.dump()["/a/005"], len(node.dump())) == (True, "theirs", 201)
     assert "1 to change, 1 to delete, 199 unchanged" in run(node, line, numbered(200))[0]
 
 
@@ -334,13 +334,28 @@ def test_the_limits_of_the_server_decide(monkeypatch):
         assert (asked_at, len(node.dump())) == ([0, 0], 20)
 
 
-def test_a_value_that_a_schema_refuses_fails_a_small_import_as_a_whole():
+def test_a_refusal_says_what_was_written_and_quotes_the_value_only_on_request():
     options = {"prefix": "/a/", "schema": {"type": "integer"}}
     with Node(extensions=[{"actor": "actcd.extensions.schemas:SchemaActor", "options": options}]) as node:
-        error = run(node, "import - --yes", numbered(5, "1") + "/a/x: x\n", code=1)[1]
-        assert ("nothing was changed: SchemaActor refuses" in error, node.dump()) == (True, {})
-        output = run(node, "import - --yes", numbered(130, "1") + "/a/0: x\n", code=1)[0]
-        assert ("left out /a/0: SchemaActor refuses" in output, len(node.dump())) == (True, 130)
+        node.put(before := {"/a/surplus": "1"})
+        line, wrong = "import - --yes --prefix=/a/ --prune", "/a/0: '\"secret: x\"'\n"
+        output, error = run(node, line, numbered(5, "1") + wrong, code=1)
+        assert "nothing was changed: SchemaActor refuses /a/0 (--show-values prints" in error
+        assert ("secret" in output + error, node.dump()) == (False, before)
+        assert "secret" in run(node, f"{line} --show-values", wrong, code=1)[1]
+        output, error = run(node, line, numbered(130, "1") + wrong, code=1)
+        assert "left out /a/0: SchemaActor refuses /a/0 (" in output
+        assert "wrote 130 of 131 keys, and deleted 0 of 1. The keys that are listed above were not written, so" in error
+        assert ("secret" in output + error, len(node.dump())) == (False, 131)
+        assert "secret" in run(node, f"{line} --show-values", numbered(130, "2") + wrong, code=1)[0].splitlines()[-1]
+
+
+def test_a_large_import_names_the_deletions_that_it_has_not_made(node, monkeypatch):
+    node.put({"/a/surplus": "v", "/a/taken": "v"})
+    after_the_preview(monkeypatch, lambda: node.put({"/a/taken": "theirs"}))
+    output, error = run(node, "import - --prefix=/a/ --prune", numbered(130), code=1)
+    assert output.endswith("changed meanwhile: /a/taken\n")
+    assert "wrote 130 of 130 keys, and deleted 1 of 2. The keys that are listed above were not deleted: run" in error
 
 
 @pytest.mark.parametrize("compactions_count", range(present.ATTEMPTS_MAX + 1))
