@@ -106,6 +106,13 @@ class Invocation:
         """Return the same with the options of *other* that are not given here."""
         return Invocation(self.words, other._values | self._values, self.program, self._typed)
 
+    def for_command(self, name: str, words: Sequence[str], kept: Sequence[Option[Any]]) -> Invocation:
+        """Return an invocation of the command *name*, with *words*, and those of the options *kept* that are given."""
+        flags = {f"--{option.name}" for option in kept}
+        values = {option.name: self[option] for option in kept if option in self}
+        typed = [each for each in self._typed if each.partition("=")[0] in flags]
+        return Invocation(words, values, typed=[*name.split(), *typed])
+
     def command_line(self, *flags: str, without: Sequence[Option[Any]] = ()) -> str:
         """Return this command for a shell, with further *flags*. Passwords are left out."""
         import shlex  # only needed for advice
@@ -113,10 +120,14 @@ class Invocation:
         omitted = {"--password", "--auth-jwt-token", *(f"--{option.name}" for option in without)}
         kept = [each for each in self._typed if each.partition("=")[0] not in omitted]
         kept = [each.partition(":")[0] if each.startswith("--user=") else each for each in kept]
-        if any(word.startswith("-") or mistyped_flag(word) for word in self.words):
+        if any(_is_flag(word) or mistyped_flag(word) for word in self.words):
             return shlex.join([*kept, *flags, "--", *self.words])
-        return shlex.join(sorted([*kept, *flags, *self.words], key=lambda each: each.startswith("-")))
+        return shlex.join(sorted([*kept, *flags, *self.words], key=_is_flag))
 
     def word(self, position: int) -> str:
         """Return the word at *position*; empty if it is missing."""
         return self.words[position] if position < len(self.words) else ""
+
+
+def _is_flag(argument: str) -> bool:
+    return argument.startswith("-") and argument != "-"

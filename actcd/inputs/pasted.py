@@ -34,6 +34,11 @@ def meant_prefix(prefix: str) -> str:
     return prefix.replace(_REAL_STAR, "*")
 
 
+def typed_prefix(prefix: str) -> str:
+    """Return the text for which meant_prefix() gives *prefix*."""
+    return prefix.replace("*", _REAL_STAR)
+
+
 def prefix_fault(prefix: str) -> str:
     """Return why *prefix* would match none of the keys that were meant; empty if there is no sign of that."""
     if "*" in prefix.replace(_REAL_STAR, ""):

@@ -17,8 +17,9 @@ from actcd.cli.keys.denials import is_denied
 from actcd.cli.keys.file_reader import BadKeyFile, place, read_key_file
 from actcd.cli.keys.plan import batches, plan_import
 from actcd.cli.keys.prefix_slips import move_slip, prune_slip
-from actcd.cli.keys.present import read_keys, read_prefix
+from actcd.cli.keys.present import read_keys, read_prefix, read_revision
 from actcd.cli.keys.showing import SHOW_VALUES, key_text, keys_text, planned_text, shows_values
+from actcd.cli.keys.undoing import undo_text
 from actcd.cli.option import switch, text_option
 from actcd.cli.signals import interruptible
 from actcd.cli.tools.output import ProgressLine
@@ -41,6 +42,7 @@ _PREFIX = text_option("prefix", "The prefix of all keys in the file", kind=Input
 _DEST_PREFIX = text_option("dest-prefix", "Replacement of that prefix in the cluster", kind=Input.PREFIX)
 _NO_DEST_PREFIX = switch("no-dest-prefix", "Remove that prefix in the cluster")
 _PRUNE = switch("prune", "Delete the keys that the file lacks, below --dest-prefix or else --prefix")
+_ALLOW_EMPTY = switch("allow-empty", "Let --prune delete all keys of the prefix if the file has none")
 _EXACT = switch("exact-prefixes", "Accept prefixes that seem to lack a last slash, or to have one too many")
 _LEASED = switch("leased", "Also change and delete keys that have a lease, which they keep, and import those of a dump")
 _YES = switch("yes", "Do not ask")
@@ -89,8 +91,8 @@ def _import(given: Invocation) -> Sequence[Change]:
                 read_prefix(client, there, progress).keys if given[_PRUNE] else read_keys(client, wanted, progress)
             )
         found = plan_import(wanted, present, changes_leased=given[_LEASED])
-        if found.changes and not wanted:
-            advice = "To delete all keys of the prefix, use 'actcd del --prefix'"
+        if found.changes and not wanted and not given[_ALLOW_EMPTY]:
+            advice = "To delete all keys of the prefix, add --allow-empty"
             raise CommandError(f"the file has no keys, so {_UNCHANGED}. {advice}", EXIT_INVALID_INPUT)
         deleted = (each.key for each in found.changes if each.value is None)
         _refuse_slip(given, prune_slip(wanted, deleted, prefix, there))
@@ -189,6 +191,7 @@ def _apply(given: Invocation, client: CommandClient, changes: Sequence[Change]) 
     if given[_DRY_RUN]:
         return
     _confirm(given)
+    put_text(undo_text(given, changes, read_revision(client, changes[0].key)))  # first, as the import may be killed
     if sum(each.size_bytes for each in changes) <= _TRIED_BYTES_MAX or is_small:
         if _write_atomically(client, changes, with_values=shows_values(given)):
             return
@@ -287,7 +290,19 @@ IMPORT = Command(
     "import that fits into one transaction is atomic. A larger one says so, and is completed by running it again.",
     _run,
     (Word("FILE", "The file; - is standard input", kind=Input.READ_PATH),),
-    (_PREFIX, _DEST_PREFIX, _NO_DEST_PREFIX, _PRUNE, _EXACT, _LEASED, _YES, _DRY_RUN, _EXIT_CODE, SHOW_VALUES),
+    (
+        _PREFIX,
+        _DEST_PREFIX,
+        _NO_DEST_PREFIX,
+        _PRUNE,
+        _ALLOW_EMPTY,
+        _EXACT,
+        _LEASED,
+        _YES,
+        _DRY_RUN,
+        _EXIT_CODE,
+        SHOW_VALUES,
+    ),
     examples=(
         "actcd import config.yaml",
         "actcd import config.yaml --prefix /config/ --prune --yes",

@@ -62,6 +62,12 @@ def _read_pages(client: CommandClient, prefix: bytes, progress: ReportProgress, 
     return State(keys, request.revision)
 
 
+def read_revision(client: CommandClient, key: bytes) -> int:
+    """Return the current revision. The user must have the permission to read *key*."""
+    revision: int = client.call(RANGE, RangeRequest(key=key, count_only=True)).header.revision
+    return revision
+
+
 def read_keys(client: CommandClient, keys: Collection[bytes], progress: ReportProgress) -> dict[bytes, KeyValue]:
     """Return those of *keys* that exist. The keys between them may be many, or another user's, and are not read."""
     parts = batched(counted(keys, progress, "keys read", len(keys)), OPERATIONS_MAX, strict=False)

@@ -16,6 +16,7 @@ from actcd.cli.client import export, importing
 from actcd.cli.client.connection import CommandClient
 from actcd.cli.keys import present
 from actcd.client import Put
+from actcd.proto.rpc_pb2 import TxnRequest
 from actcd.testing import Node
 from tests.e2e.commands.client_runs import run_client
 from tests.e2e.harness import LONG_TIMEOUTS, real_etcd
@@ -89,6 +90,41 @@ def test_without_a_terminal_the_preview_has_only_keys(node):
     assert output.splitlines()[:3] == ["~ /a/changed", "+ /a/new", "- /a/surplus"]
 
 
+def undo(output, *flags):
+    """Run the command that an import has printed."""
+    pipelines = [line.removesuffix(" &&") for line in output.splitlines() if line.startswith("  actcd ")]
+    for export_line, import_line in (each.split(" | ") for each in pipelines):
+        exported = run_client(*shlex.split(export_line)[1:], *flags, **LONG_TIMEOUTS)
+        done = run_client(
+            "import", "--yes", *flags, *shlex.split(import_line)[2:], stdin=exported.stdout, **LONG_TIMEOUTS
+        )
+        assert done.returncode == 0, (exported, done)
+
+
+@pytest.mark.parametrize(
+    ("flags", "text"),
+    [
+        ("--prefix=/a/ --prune", "/a/key: new\n/a/new: v\n"),
+        ("--prefix=/a/ --dest-prefix=/empty/", "/a/key: v\n"),
+        ("", "/a/key: new\n/b/new: v\nplain: v\n"),
+        ("", "/a/k: v\n/a/k2: v\n"),
+        ("", """'-it''s "a" *!/é': v\n'-it''s "a" *!/è': v\n"/${name}/\\n": v\n"""),
+        ("", numbered(130)),
+    ],
+    ids=["pruned", "empty before", "no common prefix", "part of a name", "awkward", "not atomic"],
+)
+def test_the_printed_command_returns_to_the_state_before_an_import(node, monkeypatch, flags, text):
+    node.put({"/a/key": "old", "/a/surplus": "old", "/a/k/below": "old"})
+    with monkeypatch.context() as patch:
+        after_the_preview(patch, lambda: node.put({"/a/t": "theirs"}))
+        before, revision = node.dump() | {"/a/t": "theirs"}, node.revision + 1
+        output, _ = run(node, f"import - {flags}", text)
+    assert f"The revision before this import is {revision}." in output
+    node.put(later := {"/other": "later"})
+    undo(output)
+    assert node.dump() == before | later
+
+
 def test_the_exit_code_tells_drift_from_an_error(node, tmp_path):
     node.put(keys := {"/a/key": "v", "/a/surplus": "v"})
     line = "import - --prefix=/a/ --dry-run --exit-code"
@@ -147,6 +183,7 @@ def test_a_dump_is_imported_without_its_leased_keys_unless_they_are_wanted(node)
     ("flags", "text", "code", "error"),
     [
         ("--prefix=/a/ --prune", "", 3, "standard input is empty"),
+        ("--prefix=/a/ --prune --allow-empty", "", 3, "standard input is empty"),
         ("--prefix=/a/ --prune", "{}", 3, "the file has no keys"),
         ("", "/a/new: v\n/a/key: hal", 3, "ends within a line"),
         ("--prefix=/a/ --prune", "/a/new: v\n# a comm", 3, "ends within a line"),
@@ -243,7 +280,8 @@ def test_a_small_import_changes_nothing_if_one_of_its_keys_has_changed(node, mon
     node.put(before := {"/a/000": "old", "/a/surplus": "old"})
     after_the_preview(monkeypatch, lambda: node.put({key: "theirs"}))
     output, _ = run(node, "import - --prefix=/a/ --prune", numbered(127), code=1)
-    assert output.endswith(f"unchanged\nchanged since the preview: {key}\n")
+    assert output.endswith(f"\nchanged since the preview: {key}\n")
+    assert (NOT_ATOMIC in output, output.count("changed since")) == (False, 1)
     assert node.dump() == before | {key: "theirs"}
 
 
@@ -269,7 +307,7 @@ def test_a_large_import_passes_a_changed_key_but_then_deletes_nothing(node, monk
 @pytest.mark.parametrize("code", [1, 5], ids=["outage", "signal"])
 def test_an_interrupted_import_is_completed_by_running_it_again(node, monkeypatch, code):
     def interrupt(request):
-        if request.compare and request.compare[0].key == b"/a/128":
+        if isinstance(request, TxnRequest) and request.compare and request.compare[0].key == b"/a/128":
             node.refuse("Txn") if code == 1 else signal.raise_signal(signal.SIGINT)
 
     with monkeypatch.context() as patch:
@@ -303,6 +341,12 @@ def test_what_fits_the_default_limits_is_atomic_for_a_user_with_two_prefixes(mak
         client.admin.grant_permission("ann", "read", prefix="/r/")
         client.admin.enable_auth()
     line = "import - --yes --user=ann:secret"
+    output, _ = run(server, line, "/a/new: v\n/z/new: v\n")
+    undo(output, "--password=secret")
+    assert ("secret" in output, "2 to add" in run(server, f"{line} --dry-run", "/a/new: v\n/z/new: v\n")[0]) == (
+        False,
+        True,
+    )
     for text, is_atomic in (
         (numbered(127) + "/z/a: v\n", True),
         (numbered(129, "w"), False),
