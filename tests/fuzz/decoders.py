@@ -472,8 +472,9 @@ def pem_file(data):
 
 
 @decoder(
-    b'# actcd export:\n/a: &x |\n  b\n? !!binary /w==\n: *x\n<<: [{c: "\\udcff\\\n  d"}]\n# end of export\n',
+    b'# actcd export:\na: &x |\n b\n? !!binary /w==\n: *x\nc: "\\xff\\\n  d"\ne: {value_base64: ""}\n# end of export\n',
     b'{"a": 1.10, "b": {"key_base64": "/w==", "value_base64": ""}}',
+    b'{"header": {"revision": 2}, "kvs": [{"key": "YQ==", "value": "/w==", "lease": 7}, {"key": "Yg=="}], "count": 2}',
 )
 def key_files(data):
     with suppress(BadKeyFile):

@@ -60,7 +60,7 @@ WITHOUT_ROW = {
     "e2e/commands/test_import.py": (
         "export --write-out --rev --leased",
         "import --prefix --dest-prefix --no-dest-prefix --prune --exact-prefixes --leased --yes --dry-run",
-        "import --show-values",
+        "import --show-values --exit-code --allow-empty",
     ),
     "e2e/commands/test_explicit_forms.py": (
         "del --all-keys",

@@ -240,8 +240,12 @@ def test_a_full_output_is_reported_once(node, size_bytes):
     assert (done.returncode, done.stderr.count(b"\n"), b"No space left" in done.stderr) == (1, 1, True)
 
 
-def test_an_export_of_nothing_can_be_imported(node):
-    assert "0 to add" in run(node, "import - --prefix=/a/ --prune", run(node, "export /a/")[0])[0]
+def test_an_export_of_nothing_can_be_imported_and_prunes_on_request(node):
+    text, _ = run(node, "export /a/")
+    assert "0 to add" in run(node, "import - --prefix=/a/ --prune", text)[0]
+    node.put({"/a/key": "v"})
+    run(node, "import - --prefix=/a/ --prune --allow-empty --yes", text)
+    assert node.dump() == {}
 
 
 def test_a_missing_line_end_is_accepted_if_a_cut_would_do_no_harm_or_a_person_is_asked(node, monkeypatch):
