@@ -7,6 +7,7 @@ but a place may be longer than necessary.
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
@@ -51,21 +52,22 @@ def _equal_count(first: Iterable[str], second: Iterable[str]) -> int:
 def _common_part(old: str, new: str) -> tuple[int, int, int] | None:
     """Return where a part begins in both texts, and its length.
 
-    Values repeat themselves, so a part that each text has only once is the best sign of the same place.
+    Values repeat themselves, so a part that each text has only once is preferred. Of any other, the nearest occurrence
+    is taken.
     """
     short, long = sorted((old, new), key=len)
-    best_at, best = 0, ""
-    for at, part in _parts_in(short, long):
-        if all(text.find(part, text.find(part) + 1) < 0 for text in (short, long)):
-            best_at, best = at, part
-            break
-        if len(part) > len(best):
-            best_at, best = at, part
-    if not best:
+    parts = _parts_in(short, long)
+    if not (first := next(parts, None)):
         return None
-    found = (long.find(best, best_at), long.rfind(best, 0, best_at + len(best)))
-    other_at = min((each for each in found if each >= 0), key=lambda each: abs(each - best_at))
-    return (best_at, other_at, len(best)) if short is old else (other_at, best_at, len(best))
+    unique = (each for each in chain([first], parts) if _is_unique(each[1], short) and _is_unique(each[1], long))
+    at, part = next(unique, first)
+    found = (long.find(part, at), long.rfind(part, 0, at + len(part)))
+    other_at = min((each for each in found if each >= 0), key=lambda each: abs(each - at))
+    return (at, other_at, len(part)) if short is old else (other_at, at, len(part))
+
+
+def _is_unique(part: str, text: str) -> bool:
+    return text.find(part, text.find(part) + 1) < 0
 
 
 def _parts_in(short: str, long: str) -> Iterator[tuple[int, str]]:

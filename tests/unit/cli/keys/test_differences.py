@@ -45,6 +45,19 @@ def test_differences_are_found_beside_an_insertion_into_a_text_that_repeats_itse
 @pytest.mark.parametrize(("gap", "count"), [(GAP_MIN - 1, 1), (GAP_MIN, 2)])
 def test_close_differences_are_one_place(gap, count):
     assert len(list(differences(f"1{'a' * gap}2", f"3{'a' * gap}4"))) == count
+    assert len(list(differences("a" * gap, f"3{'a' * gap}4"))) == count
+
+
+def test_equal_lines_are_compared_with_those_in_the_same_place():
+    old = "the same line, again and again\n" * 200
+    edits = [(at, old[at], "XY") for at in (5, 1000, 1400, 3000, 4500, 6190)]
+    assert list(differences(old, edited(old, edits))) == edits
+
+
+def test_records_are_matched_by_their_unique_parts():
+    same = "a long description that every record has. " * 10
+    old, new = ("".join(f"[record {number} of the list] {port} {same}" for number in range(9)) for port in "12")
+    assert [each[1:] for each in differences(old, "x" * 900 + new)] == [("", "x" * 900), *[("1", "2")] * 9]
 
 
 @pytest.mark.parametrize(

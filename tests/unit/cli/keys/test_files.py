@@ -214,7 +214,7 @@ def test_a_dump_of_etcdctl_has_its_keys_with_a_lease_apart():
     file = read_key_file(dump(KV, {"key": "Yg=="}, {"key": "Yw==", "value": "eA==", "lease": 2**62}), "f")
     assert file == KeyFile([(b"a", b"\xff", 0), (b"b", b"", 0)], leased=[(b"c", b"x", 0)])
     assert read_key_file(dump(), "f") == KeyFile([], leased=[])
-    assert read(dump({"key": "YQ==", "value": ""})) == {b"a": b""}
+    assert read(dump({"key": "YQ==", "value": ""}, {"key": "Yg=="})) == {b"a": b"", b"b": b""}
 
 
 def test_keys_may_have_the_names_of_the_fields_of_a_dump():
