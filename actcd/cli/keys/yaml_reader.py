@@ -50,7 +50,7 @@ def read_yaml(text: str, size_bytes: int) -> KeyFile:
         raise Fault(line, f"the character U+{error.character:04X} must be written as an escape") from None
     if entries is None:
         return KeyFile([], is_blank=not is_export)
-    is_whole = is_export or text.rstrip(" \t").endswith(("\n", "\r"))
+    is_whole = is_export or text.endswith(("\n", "\r"))
     return KeyFile(entries, may_be_cut=bool(entries) and not is_whole)
 
 

@@ -117,7 +117,9 @@ def test_typed_scalars_stay_text():
     assert list(read('{"a": 1.10, "b": 1e3, "c": true, "d": -0}').values()) == [b"1.10", b"1e3", b"true", b"-0"]
 
 
-@pytest.mark.parametrize(("content", "may_be_cut"), [(b"a: b", True), (b"a: b\n ", False), (b'{"a": "b"}', False)])
+@pytest.mark.parametrize(
+    ("content", "may_be_cut"), [(b"a: b", True), (b"a: |\n  b\n ", True), (b"a: b\n", False), (b'{"a": "b"}', False)]
+)
 def test_handwritten_yaml_without_a_last_line_end_may_be_cut(content, may_be_cut):
     assert read_key_file(content, "f").may_be_cut == may_be_cut
 
