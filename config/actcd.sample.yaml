@@ -146,8 +146,8 @@
 # Security
 
 # The folder of actcd cert; a relative path begins beside this file. It needs the list members, and turns on TLS for
-# clients and members, required client certificates, and authentication.
-#certificates: ''
+# clients and members, required client certificates, and authentication. Not set by default.
+#certificates: certs
 # Validity of certificates that are generated at the start, in years.
 #self-signed-cert-validity: 1
 # TLS cipher suites to offer, by IANA's names (empty means the defaults).

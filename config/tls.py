@@ -160,7 +160,8 @@ def tls_faults(config: Config) -> Iterator[Fault]:
     for side in (clients_side(config), peers_side(config)):
         yield from _side_faults(side, security.self_signed_cert_validity_years)
     yield from _urls_without_certificate(config)
-    yield from _idle_protections(config)
+    if not security.certificates:  # which has its own rules for URLs
+        yield from _idle_protections(config)
 
 
 def _side_faults(side: TlsSettings, validity_years: int) -> Iterator[Fault]:
@@ -260,7 +261,7 @@ def tls_warnings(config: Config) -> Iterator[ConfigWarning]:
     ):
         if side.auto and not side.self_signed:
             yield ConfigWarning("warning", "a certificate is configured, so none is generated", {"key": auto_key})
-        for url in urls:
+        for url in () if config.security.certificates else urls:  # without a seat, they are not derived
             if not url.secure and (side.cert_file or side.requires_certificates):
                 text = "a URL without TLS does not use the configured certificate and client authentication"
                 yield ConfigWarning("warning", text, {"url": str(url)})

@@ -8,12 +8,14 @@ from pathlib import Path
 
 import yaml
 
-from actcd.config.schema import DECLARED, ROOT_PASSWORD_FILE, Declared
+from actcd.config.schema import CERTIFICATES, DECLARED, ROOT_PASSWORD_FILE, Declared
 from actcd.config.value_types import DURATION_S
 from tools.generated_text import notice
 
 ROOT = Path(__file__).resolve().parent.parent
 SAMPLE = ROOT / "config" / "actcd.sample.yaml"
+EXAMPLES = {ROOT_PASSWORD_FILE: "/etc/actcd/root-password", CERTIFICATES: "certs"}
+"""For the settings whose empty value is not their default."""
 WIDTH = 116
 HEAD = """\
 # Every setting of actcd that a file can hold, with its meaning and its default.
@@ -62,11 +64,11 @@ def _entry(declared: Declared) -> str:
         meaning += f" Default: {setting.default_text}."
     if setting.shown_default is not None:
         meaning += f" Default: {setting.shown_default}."
-    if setting.name == ROOT_PASSWORD_FILE:
+    if setting.name in EXAMPLES:
         meaning += " Not set by default."
     indent = "  " * (len(setting.file_path) - 1)
     prose = textwrap.indent(textwrap.fill(meaning, WIDTH), "# ")
-    shown = "/etc/actcd/root-password" if setting.name == ROOT_PASSWORD_FILE else setting.default  # empty is no default
+    shown = EXAMPLES.get(setting.name, setting.default)
     value = yaml.safe_dump(setting.kind.to_file(shown), width=1000, default_flow_style=True)
     value = value.removesuffix("\n").removesuffix("\n...")  # the end marker of a document with a single scalar
     return f"{prose}\n#{indent}{setting.file_path[-1]}: {value}"

@@ -7,6 +7,7 @@ program to another cluster.
 from __future__ import annotations
 
 import os
+from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
@@ -64,7 +65,7 @@ def described(environ: Mapping[str, str]) -> Described:
     )
     if own and (domain or listed not in {"", own}):
         return Described(own)
-    ca, cert, key = (os.path.expanduser(text(flag)) or None for flag in ("cacert", "cert", "key"))  # noqa: PTH111
+    ca, cert, key = (_whole_path(text(flag)) for flag in ("cacert", "cert", "key"))
     token = text("auth-jwt-token")
     user, password = (text("user"), text("password") or None) if text("user") and not token else (None, None)
     # A program never skips the verification for a variable, but it uses TLS wherever a command would.
@@ -78,3 +79,8 @@ def described(environ: Mapping[str, str]) -> Described:
         wants_tls=wants_tls or (bool(domain) and not is_on("insecure-discovery", "true")),
         credentials=Credentials(ca, cert, key, user, password, token),
     )
+
+
+def _whole_path(text: str) -> str | None:
+    """Return a path that still works after a change of the working directory, because each connection reads it."""
+    return str(Path(os.path.expanduser(text)).absolute()) if text else None  # noqa: PTH111 - Path raises for ~nobody

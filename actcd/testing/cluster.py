@@ -17,16 +17,13 @@ from itertools import chain
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Self
 
-import structlog
-
 from actcd.cli.client.errors import CallError
 from actcd.client import Client
 from actcd.daemon.embed import READY_TIMEOUT_S, ManagedServer
 from actcd.daemon.temporary_folder import TemporaryFolder
-from actcd.daemon.tls.self_signed import self_signed
 from actcd.testing.clock import SharedClock, read_duration_s
 from actcd.testing.fault import Fault
-from actcd.testing.node import Node
+from actcd.testing.node import Node, certificate_in
 from actcd.testing.proxy import Proxy
 from actcd.testing.record import History
 from actcd.testing.seed import read_data
@@ -232,7 +229,7 @@ class Cluster(ManagedServer):
         folder = TemporaryFolder()
         folder.reserve()
         self._all.callback(folder.remove)
-        return self_signed(folder.path / "tls", ["127.0.0.1"], 1, structlog.wrap_logger(structlog.ReturnLogger()))
+        return certificate_in(folder.path / "tls")
 
     def _connect(self, parts: list[set[Node]]) -> None:
         self._parts = parts

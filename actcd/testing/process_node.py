@@ -23,7 +23,7 @@ from actcd.net.tls.context import trusting_context
 from actcd.testing.extensions import STATE
 from actcd.testing.fault import Fault, UnsupportedError
 from actcd.testing.log_tail import LogFile
-from actcd.testing.node import Node
+from actcd.testing.node import Node, certificate_in
 from actcd.testing.watchdog import Watchdog
 
 if TYPE_CHECKING:
@@ -64,6 +64,8 @@ class ProcessNode(Node):
         self._process_id = os.getpid()
         self.restore()
         self._create_log()
+        if self.cacert is not None:  # the client that waits for the process needs it at once
+            certificate_in(self.cacert.parent)
         self._watchdog = self._watchdog or Watchdog()
         environment = {name: value for name, value in os.environ.items() if not name.startswith(ETCDS_OWN)}
         if self._settings.get("extensions"):  # their modules may be beside the tests

@@ -1,17 +1,19 @@
-"""The shell command that undoes an import: it exports the changed keys at an earlier revision, and imports those. Pure.
+"""The shell command that undoes an import: it exports the changed keys at an earlier revision, and imports those.
 
 Its prefixes are as long as possible, so that it needs few permissions, and undoes few changes of others.
 """
 
 from __future__ import annotations
 
+import os
 import re
 from itertools import takewhile
 from typing import TYPE_CHECKING, Final
 
-from actcd.cli.client.options import CONNECTION
+from actcd.cli.client.options import CONNECTION, USER
 from actcd.cli.keys.showing import key_text
 from actcd.client.items import decode
+from actcd.client.variables import variable_of
 from actcd.inputs.pasted import prefix_fault, typed_prefix
 
 if TYPE_CHECKING:
@@ -72,5 +74,7 @@ def _command(given: Invocation, prefix: str, changes: Sequence[Change], revision
             flags.append("--exact-prefixes")
         if all(each.present is None for each in changes):
             flags.append("--allow-empty")
-    export = given.for_command("actcd export", [prefix], CONNECTION).command_line(f"--rev={revision}")
-    return f"  {export} | {given.for_command('actcd import', ['-'], CONNECTION).command_line(*flags)}"
+    # As a flag, the user would replace the variable and the password in it.
+    kept = [each for each in CONNECTION if each is not USER or given[USER] != os.environ.get(variable_of(USER.name))]
+    export = given.for_command("actcd export", [prefix], kept).command_line(f"--rev={revision}")
+    return f"  {export} | {given.for_command('actcd import', ['-'], kept).command_line(*flags)}"

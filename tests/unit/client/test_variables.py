@@ -52,10 +52,11 @@ def test_a_login_goes_only_to_its_own_endpoints(read, environ, code, expected):
     assert found.verify
 
 
-def test_any_credential_in_the_code_turns_off_all_of_the_environment_but_not_its_tls(read, tmp_path):
+def test_any_credential_in_the_code_turns_off_all_of_the_environment_but_not_its_tls(read, tmp_path, monkeypatch):
     authority = Authority(tmp_path)
     authority.issue("root")
-    files = {"CACERT": "~/ca.pem", "CERT": "~/root.pem", "KEY": "~/root.key"}
+    files = {"CACERT": "~/ca.pem", "CERT": "~/root.pem", "KEY": "./root.key"}
+    monkeypatch.chdir(tmp_path)
     environ = {"HOME": str(tmp_path), **LISTED, **{f"ETCDCTL_{name}": path for name, path in files.items()}}
     found = read(environ)
     assert [found.ca, found.cert, found.key] == [str(tmp_path / path[2:]) for path in files.values()]

@@ -33,6 +33,10 @@ def test_each_member_finds_its_files_and_addresses(name, folder, listens, advert
     assert list(map(str, urls)) == [listens, advertises]
 
 
+def test_a_command_without_a_seat_gets_no_note_about_urls():
+    assert loaded(SECURE, "laptop").notes == ()
+
+
 @pytest.mark.parametrize(
     ("path", "value", "folder"),
     [("f.yaml", "certs", "/work/certs"), ("etc/f.yaml", "./certs/", "/work/etc/certs"), ("etc/f.yaml", "/pki", "/pki")],
@@ -59,10 +63,15 @@ def test_a_relative_folder_begins_beside_the_file(path, value, folder):
         (SECURE + "peer-transport-security: {allowed-hostname: [a]}", "would replace a check"),
         ("certificates: certs", "needs the list members"),
         (LIST, "add the line `certificates: certs`"),
-        (LIST + "certificates:", "add the line `certificates: certs`"),
         *(
             (f"members: [a=http://a:2380]\n{line}", "neither TLS nor authentication")
-            for line in ("certificate: certs", "---\ncertificates: certs", "peer-transport-security: {certificates: c}")
+            for line in (
+                "certificates:",
+                "certificates: ''",
+                "certificate: certs",
+                "---\ncertificates: certs",
+                "peer-transport-security: {certificates: c}",
+            )
         ),
     ],
 )
@@ -70,6 +79,7 @@ def test_whatever_would_weaken_or_lose_the_setting_is_refused(text, cause):
     with pytest.raises(ConfigError) as refused:
         loaded(text)
     assert cause in str(refused.value)
+    assert "no effect" not in str(refused.value), "no fault is about the implied settings"
 
 
 @pytest.mark.parametrize(

@@ -68,3 +68,9 @@ def test_keys_that_it_cannot_return_are_mentioned():
         'No command line can name the key "\\xff", so it stays changed.',
     ]
     assert lines(changed(b"/a", lease=1))[2].startswith("Keys with a lease stay changed")
+
+
+def test_a_login_from_the_variable_stays_there_with_its_password(monkeypatch):
+    monkeypatch.setenv("ETCDCTL_USER", "ann:secret")
+    assert "--user" not in lines(changed(b"/a/1"), flags="--user=ann:secret")[1]
+    assert "--user=bob" in lines(changed(b"/a/1"), flags="--user=bob:other")[1]
