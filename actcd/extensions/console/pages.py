@@ -101,8 +101,10 @@ class Pages:
         return {"changes": found.changes, "more": found.has_more, "earlier": found.has_earlier}
 
     async def tail(self, visitor: Visitor, question: Question) -> Answer:
-        """Return the changes in a range from *revision* on, once there are any or TAIL_S have passed.
+        """Return the changes in a range from *revision* on, and the revision for the next request.
 
+        If there are none, wait for one, for at most TAIL_S.  That change is left to the next request, because the
+        session may have ended during the wait.
         For 0, return the next revision at once, so that the page can repeat a failed request without a gap.
         """
         start_revision = whole(question, "revision")
@@ -116,10 +118,15 @@ class Pages:
             )
         )
         self._node.later(TAIL_S, Timeout(token))
+        asked_revision = 0  # the store's revision at the time of the request
         while True:
             match await reply_to(token):
+                case WatchUpdate(response=response) if response.created and start_revision:
+                    asked_revision = response.header.revision
                 case WatchUpdate(response=response) if response.events or not start_revision:
                     self._node.close(token)
+                    if response.events and (first_revision := response.events[0].kv.mod_revision) > asked_revision:
+                        return {"events": [], "revision": str(first_revision)}
                     position.take(response)
                     events = [
                         {
