@@ -46,15 +46,39 @@ def expect_no_overflow(page: Any) -> None:
     assert page.evaluate(f"{boxes}.every((box) => box.scrollWidth <= box.clientWidth)")
 
 
+def new_tab(context: Any, url: str) -> Any:
+    page = context.new_page()
+    page.goto(url)
+    return page
+
+
+def set_hidden(page: Any, *, is_hidden: bool) -> None:
+    """Imitate a change of the visible tab, because all tabs of a headless browser are visible."""
+    script = """(value) => {
+        Object.defineProperty(document, "hidden", { value, configurable: true });
+        document.dispatchEvent(new Event("visibilitychange"));
+    }"""
+    page.evaluate(script, is_hidden)
+
+
+def wait_for_responses(page: Any, name: str) -> None:
+    """Wait until the page has handled a response to a request that it repeats, and that it sends from now on."""
+    for _ in range(2):
+        page.wait_for_event("request", lambda request: request.url.endswith(f"/api/{name}"))
+
+
+def follow(page: Any) -> None:
+    button(page, "Follow live").click()
+    expect(page.locator(".live").get_by_role("status")).to_contain_text("newest first")
+
+
 @contextmanager
 def visiting(browser: Any, url: str, **options: Any) -> Iterator[Any]:
     """Open *url* in a new browser context. An exception in the page, or a violation of its policy, fails the test."""
     faults: list[str] = []
     with browser.new_context(**options) as context:
         context.set_default_timeout(20_000)
-        page = context.new_page()
-        page.on("pageerror", lambda error: faults.append(str(error)))
-        page.on("console", lambda said: faults.append(said.text) if "Content Security Policy" in said.text else None)
-        page.goto(url)
-        yield page
+        context.on("weberror", lambda fault: faults.append(str(fault.error)))
+        context.on("console", lambda said: faults.append(said.text) if "Content Security Policy" in said.text else None)
+        yield new_tab(context, url)
     assert faults == []

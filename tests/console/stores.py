@@ -5,11 +5,12 @@ from __future__ import annotations
 from contextlib import contextmanager
 from itertools import batched
 from typing import TYPE_CHECKING, Any
+from urllib.request import urlopen
 
 from actcd.proto import rpc_pb2 as pb
 from tests.console.browsing import extension
 from tests.e2e.client import connect
-from tests.e2e.harness import Server, actcd, running
+from tests.e2e.harness import Server, actcd, running, wait_for
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -40,6 +41,24 @@ class Store:
 
     def count(self, key: bytes, range_end: bytes = b"") -> int:
         return int(self.client.kv.Range(pb.RangeRequest(key=key, range_end=range_end, count_only=True)).count)
+
+    def enable_auth(self, *users: str) -> None:
+        """Each user has the role root, and their name as the password."""
+        for name in users:
+            self.client.auth.UserAdd(pb.AuthUserAddRequest(name=name, password=name))
+            self.client.auth.UserGrantRole(pb.AuthUserGrantRoleRequest(user=name, role="root"))
+        self.client.auth.AuthEnable(pb.AuthEnableRequest())
+
+    def as_root(self) -> list[tuple[str, str]]:
+        """Return the metadata for a call of root."""
+        return [("token", self.client.auth.Authenticate(pb.AuthenticateRequest(name="root", password="root")).token)]
+
+    def wait_for_watchers(self, count: int) -> None:
+        def has_them() -> bool:
+            with urlopen(f"http://{self.server.endpoint}/metrics") as metrics:
+                return b"\netcd_debugging_mvcc_watcher_total %d\n" % count in metrics.read()
+
+        wait_for(has_them, 20, f"the member has {count} watchers")
 
 
 @contextmanager

@@ -57,11 +57,6 @@ def logged_in(browser, store, user, address):
         yield page
 
 
-def as_root(store):
-    request = pb.AuthenticateRequest(name="root", password="root")
-    return [("token", store.client.auth.Authenticate(request).token)]
-
-
 def test_a_reader_is_offered_no_change_and_gets_no_error(browser, store):
     with logged_in(browser, store, "reader", "overview") as page:
         expect(page.locator("header nav a")).to_have_text(["Overview", "Keys", "Space", "Leases", "Access"])
@@ -113,7 +108,7 @@ def test_a_user_revokes_only_leases_whose_keys_they_can_all_read_and_write(brows
     for user, lease, status in (("reader", OWN, 403), ("writer", SHARED, 403), ("writer", EMPTY, 404)):
         with logged_in(browser, store, user, "leases") as page:
             assert ask(page, "revoke", id=str(lease), digest=digests[lease])[0] == status
-    root = as_root(store)
+    root = store.as_root()
     store.client.lease.LeaseGrant(pb.LeaseGrantRequest(TTL=60, ID=0xB1), metadata=root)
     store.client.kv.Put(pb.PutRequest(key=b"/app/session", lease=0xB1), metadata=root)
     with logged_in(browser, store, "writer", "leases") as page:
@@ -150,7 +145,7 @@ def test_levels_and_searches_cover_all_ranges_of_a_user(browser, store):
 
 
 def test_following_ends_with_the_permission(browser, store):
-    root = as_root(store)
+    root = store.as_root()
     with logged_in(browser, store, "loser", "keys") as page:
         button(page, "Follow live").click()
         expect(page.get_by_role("status")).to_contain_text("changes of /app/…")

@@ -94,6 +94,14 @@ def test_a_session_ends_with_its_password_its_user_or_a_timeout() -> None:
     assert "; Secure" in Sessions("c").open("ann", ANN, 0.0, secure=True)
 
 
+@pytest.mark.parametrize("prolongs", [False, True])
+def test_the_checks_of_an_idle_tab_do_not_prolong_its_session(prolongs):
+    sessions = Sessions("c")
+    asked = visit(cookie_of(sessions.open("ann", ANN, 0.0, secure=False)), rules=ANN)
+    assert sessions.identify(asked, IDLE_S, prolongs=prolongs).user == "ann"
+    assert sessions.identify(asked, IDLE_S + 1).user == ("ann" if prolongs else "")
+
+
 def test_the_page_makes_only_permitted_calls() -> None:
     """Changes must be enabled in the configuration, even inside of a transaction."""
     served = client_routes(FakeNode()).unary

@@ -75,8 +75,11 @@ class Sessions:
         self._sessions.pop(self._secret(asked), "")
         return self._set("; Max-Age=0", secure=asked.request.secure)
 
-    def identify(self, asked: PageRequest, now_s: float) -> AuthInfo:
-        """Return the user of a request, from a certificate, a token or the session; ANONYMOUS if there is none."""
+    def identify(self, asked: PageRequest, now_s: float, *, prolongs: bool = True) -> AuthInfo:
+        """Return the user of a request, from a certificate, a token or the session; ANONYMOUS if there is none.
+
+        Unless the request *prolongs* the session, its idle time keeps running.
+        """
         if asked.identity != ANONYMOUS or not asked.rules.enabled:
             return asked.identity
         secret = self._secret(asked)
@@ -86,7 +89,7 @@ class Sessions:
         user = asked.rules.users.get(session.user)
         if user is None or user.password != session.password:
             return ANONYMOUS
-        self._sessions[secret] = session._replace(seen_s=now_s)
+        self._sessions[secret] = session._replace(seen_s=now_s) if prolongs else session
         return AuthInfo(session.user, asked.rules.revision)
 
     def _set(self, value: str, *, secure: bool) -> str:

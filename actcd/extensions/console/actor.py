@@ -209,7 +209,8 @@ class ConsoleActor(ExtensionActor):
             raise Denied(400, f"invalid JSON: {error}") from error
         if not isinstance(question, dict):
             raise Denied(400, "not a JSON object")
-        identity = self._sessions.identify(asked, self.node.clock.monotonic_s())
+        # Each tab asks for its session regularly, even if it is not used.
+        identity = self._sessions.identify(asked, self.node.clock.monotonic_s(), prolongs=name != "session")
         if asked.rules.enabled and identity == ANONYMOUS and name != "login":
             raise Denied(401, "Please log in.")
         visitor = Visitor(asked, Caller(request.peer, identity))

@@ -7,30 +7,12 @@ export class Refusal extends Error {
   }
 }
 
-const PROBE_AFTER_S = 2;
-const SILENT_AFTER_S = 5;
-let pending = 0;
-let waitedSeconds = 0;
+export const UNREACHABLE = 0;
+export const LOGGED_OUT = 401;
 
-/**
- * Calls show each second, with whether the member has stopped responding. A frozen member closes no connection, and some
- * requests rightly take long. So while requests wait, a small file is fetched, too.
- */
-export function followSilence(show) {
-  let probe = null;
-  setInterval(() => {
-    if (pending || waitedSeconds) waitedSeconds++;
-    if (waitedSeconds >= PROBE_AFTER_S) {
-      probe ??= fetch("icon.svg").then(() => { waitedSeconds = 0; }, () => {}).finally(() => { probe = null; });
-    }
-    show(waitedSeconds >= SILENT_AFTER_S);
-  }, 1000);
-}
-
-/** Send a request to /console/api/NAME. Throws Refusal, with status 0 if the member is unreachable. */
+/** Send a request to /console/api/NAME. Throws Refusal, with the status UNREACHABLE if there is no response. */
 export async function ask(name, question = {}, signal = undefined) {
   let answer;
-  pending++;
   try {
     answer = await fetch(`api/${name}`, {
       method: "POST",
@@ -38,13 +20,9 @@ export async function ask(name, question = {}, signal = undefined) {
       body: JSON.stringify(question),
       signal,
     });
-    waitedSeconds = 0;
   } catch (error) {
     if (error.name === "AbortError") throw error;
-    waitedSeconds ||= 1;
-    throw new Refusal(0, "The member does not respond.");
-  } finally {
-    pending--;
+    throw new Refusal(UNREACHABLE, "The member does not respond.");
   }
   if (!answer.ok) throw new Refusal(answer.status, (await answer.text()).trim());
   return answer.json();

@@ -56,7 +56,7 @@ export const changing = {
       title: `Delete the prefix ${name(prefix)}?`,
       verb: "Delete",
       async describe() {
-        const { header, count = 0 } = await page.ask("KV/Range", { ...range, count_only: true });
+        const { header, count = 0 } = await ask("KV/Range", { ...range, count_only: true });
         countedAt = BigInt(header.revision);
         return { isEmpty: !count, body: count
           ? h("p", {}, "This deletes ", h("b", {}, counted(count, "key")), ", in all levels. The history stays until it is compacted.")
@@ -76,9 +76,9 @@ export const changing = {
       title: `Revoke the lease ${hexadecimal(id)}?`,
       verb: "Revoke",
       async describe() {
-        lease = await page.ask("lease", { id });
+        lease = await ask("lease", { id });
         return { body: lease.key_count
-          ? [h("p", {}, "This deletes ", h("b", {}, counted(lease.key_count, "key")), ":"), leaseKeys(page, lease, name)]
+          ? [h("p", {}, "This deletes ", h("b", {}, counted(lease.key_count, "key")), ":"), leaseKeys({ ...page, ask }, lease, name)]
           : paragraph("It has no keys, so none is deleted.") };
       },
       act: async () => { await ask("revoke", { id, digest: lease.digest }); },

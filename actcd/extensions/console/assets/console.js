@@ -1,8 +1,8 @@
 // The frame around the pages: navigation, the user's session, and errors.
 
 import access from "./access.js";
-import { ask, followSilence } from "./api.js";
-import { closeDialogs, forgetOutcomes } from "./dialog.js";
+import { ask, LOGGED_OUT, UNREACHABLE } from "./api.js";
+import { closeDialogs, forgetOutcomes, hideDialog, restoreDialog } from "./dialog.js";
 import { fill, h } from "./dom.js";
 import actors from "./actors.js";
 import keys from "./keys.js";
@@ -10,6 +10,7 @@ import leases from "./leases.js";
 import load from "./load.js";
 import overview from "./overview.js";
 import { permissions } from "./permissions.js";
+import { followSession, loginForm, showAddressTo } from "./session.js";
 import space from "./space.js";
 
 const PAGES = { overview, load, actors, keys, space, leases, access };
@@ -18,7 +19,11 @@ const main = document.getElementById("main");
 const navigation = document.querySelector("header nav");
 const visitor = document.getElementById("visitor");
 const said = document.getElementById("said");
+const silence = h("article", { class: "notice", role: "alert" }, h("h2", {}, "This member has stopped responding"),
+  h("p", {}, "This page is outdated. The console of another member shows the state of the cluster."));
 let session = null;
+/** Whether the member has failed to respond since the last successful check of the session. */
+let wasInterrupted = false;
 /** The open page: {gone, stays, refreshers}. gone ends it, stays lets it show another address by itself, refreshers update it. */
 let shown = null;
 
@@ -29,7 +34,8 @@ function say(text) {
 
 function fail(error) {
   if (error.name === "AbortError") return;
-  if (error.status === 401) login();
+  wasInterrupted ||= error.status === UNREACHABLE;
+  if (error.status === LOGGED_OUT) check();
   else say(error.message);
 }
 
@@ -86,37 +92,10 @@ function followLeader(page) {
   }, { aside: true });
 }
 
-function login() {
-  if (main.querySelector(".login")) return;
-  close();
-  session = null;
-  forgetOutcomes();
-  navigation.replaceChildren();
-  visitor.replaceChildren();
-  const name = h("input", { autocomplete: "username", required: true, id: "name" });
-  const password = h("input", { type: "password", autocomplete: "current-password", required: true, id: "password" });
-  async function send(event) {
-    event.preventDefault();
-    try {
-      await ask("login", { name: name.value, password: password.value });
-      say("");
-      begin();
-    } catch (error) {
-      say(error.message);
-      password.select();
-    }
-  }
-  main.replaceChildren(h("form", { class: "login", onsubmit: send },
-    h("h1", {}, "Log in"), h("label", { for: "name" }, "Name"), name,
-    h("label", { for: "password" }, "Password"), password, h("button", {}, "Log in")));
-  name.focus();
-}
-
-/** End the open page with its requests and dialogs. */
+/** End the open page with its requests. */
 function close() {
   shown?.gone.abort();
   shown = null;
-  closeDialogs();
 }
 
 const parts = () => location.hash.slice(1).split("/");
@@ -160,25 +139,60 @@ function open() {
   if (page.needsLeader) followLeader(context);
 }
 
-/** Load the session, and open the page unless it is open with the same user and permissions. */
-function begin() {
-  return attempt(async () => {
-    const found = await ask("session");
-    if (JSON.stringify(found) === JSON.stringify(session)) return;
-    session = found;
-    document.title = `${session.member} – actcd`;
-    document.getElementById("member").textContent = session.member;
-    const logout = h("button", { onclick: () => attempt(async () => { await ask("logout"); login(); }) }, "Log out");
-    visitor.replaceChildren(session.user, ...(session.can_log_out ? [" ", logout] : []));
-    open();
-  });
+/** Remove everything that the session's user has seen. */
+function leave() {
+  close();
+  hideDialog(session?.user);
+  forgetOutcomes();
+  session = null;
+  navigation.replaceChildren();
+  visitor.replaceChildren();
 }
+
+function showLogin() {
+  leave();
+  showAddressTo();
+  say("");
+  main.replaceChildren(loginForm(check, say));
+  main.querySelector("input").focus();
+}
+
+function enter(found) {
+  if (found.user !== session?.user) leave();
+  session = found;
+  document.title = `${session.member} – actcd`;
+  document.getElementById("member").textContent = session.member;
+  const logout = h("button", { onclick: () => attempt(async () => { await ask("logout"); check(); }) }, "Log out");
+  visitor.replaceChildren(session.user, ...(session.can_log_out ? [" ", logout] : []));
+  showAddressTo(session.user);
+  open();
+  restoreDialog(session.user);
+}
+
+/** Show the result of a check of the session. New roles take effect only atNewAddress, because they open the page anew. */
+function takeSession(found, atNewAddress = false) {
+  const isBack = wasInterrupted;
+  wasInterrupted = false;
+  silence.remove();
+  if (isBack) say("");
+  if (!found) {
+    if (!main.querySelector(".login")) showLogin();
+  } else if (found.user !== session?.user || (atNewAddress && JSON.stringify(found) !== JSON.stringify(session))) enter(found);
+  else if (isBack) go(location.hash);
+}
+
+const check = followSession(takeSession, (error) => {
+  wasInterrupted = true;
+  if (error.status !== UNREACHABLE) say(error.message);
+  else if (!silence.isConnected) main.prepend(silence);
+});
 
 addEventListener("hashchange", () => {
   closeDialogs();
+  showAddressTo(session?.user);
   if (shown?.stays(parts())) say("");
   else if (session) open();
-  begin(); // the user's roles may have changed
+  check(true);
 });
 addEventListener("click", (event) => {
   const address = event.target.closest("a:not(.skip)")?.getAttribute("href");
@@ -191,7 +205,3 @@ document.querySelector(".skip").addEventListener("click", (event) => {
   event.preventDefault(); // the address names the page
   main.focus();
 });
-const silence = h("article", { class: "notice", role: "alert" }, h("h2", {}, "This member has stopped responding"),
-  h("p", {}, "This page is outdated. The console of another member shows the state of the cluster."));
-followSilence((isSilent) => (isSilent ? silence.isConnected || main.prepend(silence) : silence.remove()));
-begin();

@@ -1,13 +1,15 @@
 // The dialog that confirms a change, and the statement of its outcome.
 // A request cannot be taken back, so its outcome appears in the frame if the dialog was closed in the meantime.
 
+import { LOGGED_OUT } from "./api.js";
 import { fill, h } from "./dom.js";
 
-const LOGGED_OUT = 401;
 const CONFLICT = 409;
 const UNKNOWN = "It is not known whether the change was made, and it may still take effect. Check that before you repeat it.";
 
 let outcomes = document.getElementById("outcomes");
+/** The open dialog: {dialog, show}. While it is hidden, it also has the name of its user. */
+let opened = null;
 
 /** Returns a function that shows the outcome of a change in the frame, in one line that the visitor can dismiss. */
 function outcomeLine(title) {
@@ -23,7 +25,8 @@ function outcomeLine(title) {
 
 /** Only a refusal proves that nothing has happened. After a timeout, the cluster may still apply the request. */
 const isRefusal = ({ status }) => status >= 400 && status < 500;
-const failure = (error) => `${error.message} ${isRefusal(error) ? "Nothing was changed." : UNKNOWN}`;
+const reason = (error) => (error.status === LOGGED_OUT ? "The session had ended." : error.message);
+const failure = (error) => `${reason(error)} ${isRefusal(error) ? "Nothing was changed." : UNKNOWN}`;
 
 function removeSuccesses() {
   for (const line of outcomes.querySelectorAll(".done")) line.remove();
@@ -31,8 +34,22 @@ function removeSuccesses() {
 
 /** For a change of the address. */
 export function closeDialogs() {
-  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+  opened?.dialog.close();
   removeSuccesses();
+}
+
+/** Takes the open dialog off the page, because the session of user has ended. It keeps what was typed. */
+export function hideDialog(user) {
+  if (!opened?.dialog.isConnected) return;
+  opened.user = user;
+  opened.dialog.remove();
+}
+
+/** Shows a hidden dialog again if it is that of user, and otherwise discards it. */
+export function restoreDialog(user) {
+  if (!opened?.dialog.open || opened.dialog.isConnected) return;
+  if (opened.user === user) opened.show();
+  else opened = null;
 }
 
 /** Removes all outcomes, including those that are still to come, which the next user must not see. */
@@ -43,7 +60,8 @@ export function forgetOutcomes() {
 /**
  * Opens a dialog with a title, and calls act after its button verb was pressed. act may return a sentence about the outcome.
  * The content is body, or the result of describe, which reads what would be changed and returns {body, isEmpty}.
- * describe is called again if act finds that the store has changed since.
+ * describe is called again if act finds that the store has changed since, and after a login.
+ * The dialog outlasts its page, so neither function may use page.ask.
  */
 export function confirm(page, { title, body, describe, verb, act }) {
   const content = h("div", { class: "content" }, body);
@@ -63,7 +81,7 @@ export function confirm(page, { title, body, describe, verb, act }) {
       agree.disabled = isEmpty;
     } catch (error) {
       fill(content);
-      refused.textContent = error.message;
+      refused.textContent = reason(error);
     }
   }
 
@@ -89,7 +107,6 @@ export function confirm(page, { title, body, describe, verb, act }) {
       if (!dialog.open) report(failure(error), "failed");
       else {
         refused.textContent = failure(error);
-        if (error.status === LOGGED_OUT) return; // a refresh would show the login, and discard what was typed
         if (error.status === CONFLICT && describe) prepare();
         else if (!isRefusal(error)) cancel.textContent = "Close";
       }
@@ -99,12 +116,19 @@ export function confirm(page, { title, body, describe, verb, act }) {
 
   function closed() {
     dialog.remove();
+    if (opened?.dialog === dialog) opened = null;
     if (isSent) report("Waiting for the cluster … The change may still be made.", "waiting");
+  }
+
+  function show() {
+    dialog.open = false; // a hidden dialog is still open, but no longer modal
+    document.body.append(dialog);
+    dialog.showModal();
+    if (describe && !isSent) prepare();
   }
 
   const dialog = h("dialog", { onclose: closed, "aria-labelledby": "question" },
     h("form", { onsubmit: send }, h("h2", { id: "question" }, title), content, waiting, refused, h("div", { class: "answers" }, cancel, agree)));
-  document.body.append(dialog);
-  dialog.showModal();
-  if (describe) prepare();
+  opened = { dialog, show };
+  show();
 }
