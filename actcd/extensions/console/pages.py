@@ -123,6 +123,9 @@ class Pages:
             match await reply_to(token):
                 case WatchUpdate(response=response) if response.created and start_revision:
                     asked_revision = response.header.revision
+                    if start_revision > asked_revision + 1:  # a restore has set the revision back
+                        self._node.close(token)
+                        return {"events": [], "revision": str(asked_revision + 1), "has_gap": True}
                 case WatchUpdate(response=response) if response.events or not start_revision:
                     self._node.close(token)
                     if response.events and (first_revision := response.events[0].kv.mod_revision) > asked_revision:
@@ -143,7 +146,7 @@ class Pages:
                     position.take(response)
                 case StreamEnded(status=status, compact_revision=compacted):
                     if compacted:
-                        return {"events": [], "revision": str(compacted), "compacted": True}
+                        return {"events": [], "revision": str(compacted), "has_gap": True}
                     raise refusal(status)
                 case _:
                     self._node.close(token)

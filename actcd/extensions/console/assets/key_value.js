@@ -37,31 +37,42 @@ export function keyValue(page, scope) {
   const element = h("section", { class: "value" });
   const outdated = h("p", { class: "outdated" });
   let selected = "";
-  let shownRevision = 0n;
   let requests = 0;
+  /** The last response for the open key, {kv, revision}, and its last live change. Either may arrive first. */
+  let [shown, change] = [null, null];
 
-  /** Shows the current state of key; nothing if it is empty. */
-  async function show(key = selected) {
+  /** Points out a later change. The value stays, because the visitor may be reading it. */
+  function markIfOutdated() {
+    fill(outdated, shown && change && BigInt(change.revision) > BigInt(shown.revision) && [
+      `The key was ${change.type === "DELETE" ? "deleted" : "changed"} at revision ${whole(change.revision)}. `,
+      h("button", { onclick: () => page.attempt(show) }, "Show its current state")]);
+  }
+
+  /** Shows the current state of key; nothing if it is empty. With ifChanged, an unchanged key keeps its open history. */
+  async function show(key = selected, { ifChanged = false } = {}) {
     const request = ++requests;
-    if (key !== selected) fill(element);
-    selected = key;
+    if (key !== selected) {
+      fill(element);
+      shown = null;
+    }
+    [selected, change] = [key, null];
     if (!key) return;
     if (!page.may.read(ofKey(key))) return fill(element, h("h2", {}, name(key)), h("p", {}, "Your roles do not permit you to read this key."));
     const { header, kvs: [kv] = [] } = await read(scope, { key: btoa(key) });
     if (request !== requests) return;
-    shownRevision = BigInt(header.revision);
-    fill(outdated);
-    fill(element, h("h2", {}, name(key)), outdated, described(page, scope, key, kv), archived(page, key));
+    const stays = ifChanged && shown && JSON.stringify(kv) === JSON.stringify(shown.kv);
+    shown = { kv, revision: header.revision };
+    markIfOutdated();
+    if (!stays) fill(element, h("h2", {}, name(key)), outdated, described(page, scope, key, kv), archived(page, key));
   }
 
   return {
     element,
     show,
-    /** Points out a later change of the open key. The value stays, because the visitor may be reading it. */
-    note({ type, key, revision }) {
-      if (scope.revision || atob(key) !== selected || BigInt(revision) <= shownRevision) return;
-      fill(outdated, `The key was ${type === "DELETE" ? "deleted" : "changed"} at revision ${whole(revision)}. `,
-        h("button", { onclick: () => page.attempt(show) }, "Show its current state"));
+    note(event) {
+      if (atob(event.key) !== selected) return;
+      change = event;
+      markIfOutdated();
     },
   };
 }

@@ -46,19 +46,22 @@ export default {
 
     let relisting = null;
     function take(events) {
+      if (revision) return;
       events.forEach(value.note);
-      if (revision || !events.some((event) => event.is_new || event.type === "DELETE")) return;
+      if (!events.some((event) => event.is_new || event.type === "DELETE")) return;
       relisting ??= setTimeout(async () => {
         relisting = null;
         await page.attempt(() => Promise.all([count(), list.isSearching() || list.refresh()]));
       }, RELIST_MS);
     }
 
+    const reread = () => revision || Promise.all([value.show(key, { ifChanged: true }), count(), list.refresh()]);
+
     const wanted = h("input", { type: "search", name: "text", size: 26, placeholder: "Part of a key, case-sensitive", "aria-label": "Search below this prefix, case-sensitive" });
     const moment = h("input", { name: "revision", inputmode: "numeric", pattern: "[0-9]{0,18}", size: 9, value: revision, placeholder: "now", id: "revision" });
     const following = h("button", { onclick: async () => {
       following.disabled = true;
-      await page.attempt(() => follow(page, prefix, scope.ranges[0], live, take));
+      await page.attempt(() => follow(page, prefix, scope.ranges[0], live, { take, reread }));
       following.disabled = false;
     } }, "Follow live");
     main.append(h("h1", {}, "Keys"),
