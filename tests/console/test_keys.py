@@ -5,7 +5,7 @@ import json
 import pytest
 
 from actcd.proto import rpc_pb2 as pb
-from tests.console.browsing import PHONE, button, expect, expect_no_overflow, visiting
+from tests.console.browsing import PHONE, button, expect, expect_no_overflow, follow, visiting
 from tests.console.stores import store_in
 
 pytestmark = pytest.mark.console
@@ -135,7 +135,9 @@ def test_a_search_reaches_the_last_key_of_its_prefix_and_no_other(browser, store
         search = page.get_by_role("searchbox")
         for text, state, rows in (
             ("needle", "2 found in 21\u202f002 keys", ["deep/er/needle", "z/<b>needle"]),
-            ("hay", "0 found in 21\u202f002 keys", []),
+            ("hay/deep", "1 found in 21\u202f002 keys", ["deep/er/needle"]),
+            ("y/z", "1 found in 21\u202f002 keys", ["z/<b>needle"]),
+            ("hay0", "0 found in 21\u202f002 keys", []),
         ):
             search.fill(text)
             search.press("Enter")
@@ -144,6 +146,60 @@ def test_a_search_reaches_the_last_key_of_its_prefix_and_no_other(browser, store
         search.fill("")
         search.press("Enter")
         expect(page.locator(".list li")).to_have_count(100)
+
+
+def test_a_shown_name_can_be_searched(browser, store):
+    store.put_all([b"odd/a ", b"odd/b\\x20", "odd/c\u200bé".encode(), b"odd/d\xff"])
+    with visiting(browser, store.url("keys/odd%2f//")) as page:
+        names = ["a\\x20", "b\\\\x20", "c\\u{200b}é", "d\\xff"]
+        expect(page.locator(".list li")).to_have_text(names)
+        for text, row in (*zip(names, names, strict=True), ("b\\x20", names[1]), ("\\u{110000}", None)):
+            page.get_by_role("searchbox").fill(text)
+            button(page, "Search").click()
+            expect(page.locator(".list li")).to_have_text([row] if row else [])
+
+
+def test_hits_follow_changes(browser, store):
+    store.put_all([b"hits/a/tea", b"hits/a/milk"])
+    with visiting(browser, store.url("keys/hits%2f//")) as page:
+        follow(page)
+        page.get_by_role("searchbox").fill("tea")
+        button(page, "Search").click()
+        expect(page.locator(".list li")).to_have_text(["a/tea"])
+        store.put_all([b"hits/b/tea", b"hits/b/milk"])
+        store.client.kv.DeleteRange(pb.DeleteRangeRequest(key=b"hits/a/tea"))
+        expect(page.locator(".list li")).to_have_text(["b/tea"])
+        expect(page.locator(".list p")).to_have_text("1 found in 3 keys")
+
+
+def test_a_paused_search_stays_paused_while_it_follows_changes(browser, store):
+    store.put_all(b"paused/%04d" % number for number in range(1, 4100))
+    with visiting(browser, store.url("keys/paused%2f//")) as page:
+        follow(page)
+        page.get_by_role("searchbox").fill("paused")
+        button(page, "Search").click()
+        button(page, "Continue the search").click()
+        expect(page.locator(".list p")).to_have_text("4\u202f000 found in 4\u202f000 keys so far")
+        store.put(b"paused/0000")
+        expect(page.locator(".list li").first).to_have_text("0000")
+        expect(page.locator(".list p")).to_have_text("4\u202f000 found in 4\u202f000 keys so far")
+        button(page, "Continue the search").click()
+        expect(page.locator(".list p")).to_have_text("4\u202f100 found in 4\u202f100 keys")
+
+
+@pytest.mark.parametrize("link", ["all keys", "Keys", None])
+def test_a_search_at_the_top_ends_by_a_link_or_an_empty_field(browser, store, link):
+    store.put(b"top/level")
+    with visiting(browser, store.url("keys")) as page:
+        page.get_by_role("searchbox").fill("top/l")
+        button(page, "Search").click()
+        expect(page.locator(".list li")).to_have_text(["top/level"])
+        if link:
+            page.get_by_role("link", name=link, exact=True).click()
+        else:
+            page.get_by_role("searchbox").press("Escape")
+        expect(page.locator(".list").get_by_role("link", name="top/", exact=True)).to_be_visible()
+        expect(page.get_by_role("searchbox")).to_have_value("")
 
 
 def test_a_doubled_slash_is_a_folder_as_in_ls(browser, store):

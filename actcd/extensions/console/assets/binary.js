@@ -41,6 +41,10 @@ export function name(binary) {
   return text === null ? binary.replace(/[^!-[\]-~]/g, (character) => `\\x${hex(character)}`) : visible(text);
 }
 
+/** The bytes of a text with the escapes that name writes. */
+export const fromName = (text) => fromText(text).replace(/\\\\|\\x([\da-f]{2})|\\u\{((?:10|[\da-f])?[\da-f]{1,4})\}/g,
+  (_, byte, code) => (byte ? String.fromCharCode(parseInt(byte, 16)) : code ? fromText(String.fromCodePoint(parseInt(code, 16))) : "\\"));
+
 /** Encodes binary as a part of the page's address, and decodes it. */
 export const quote = (binary) => binary.replace(/[^\w.~:@-]/g, (character) => `%${hex(character)}`);
 export const unquote = (part) => part.replace(/%(..)/g, (_, code) => String.fromCharCode(parseInt(code, 16)));

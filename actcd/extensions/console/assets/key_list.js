@@ -13,9 +13,12 @@ export function keyList(page, scope) {
   const { prefix, revision } = scope;
   const element = h("div", { class: "list" });
   let selected = "";
-  let wanted = "";
-  /** The rows of the latest listing. An earlier listing ends when it finds that this is another list. */
-  let current = h("ul");
+  /** The latest listing. The work on an earlier one ends after its next request. */
+  let current = listing("");
+  /** The end of all work on it. Refreshes and clicks wait for each other, so that neither is lost. */
+  let queue = Promise.resolve();
+  let queuedRefresh = null;
+  const enqueue = (work) => queue = queue.then(work, work);
 
   function row({ key, folder }) {
     if (key) {
@@ -27,63 +30,86 @@ export function keyList(page, scope) {
     return h("li", { class: "folder" }, h("a", { href: keysAddress(folder, "", revision) }, name(folder.slice(prefix.length))), size);
   }
 
-  /** Shows at least the first count rows. A level replaces the old list when it is complete, and a search at once. */
-  async function list(count) {
-    const rows = current = h("ul");
-    const source = wanted ? hits(scope, wanted) : level(scope);
-    const state = h("p", { class: "quiet", role: wanted && "status" }, wanted && "Searching …");
-    const button = h("button", { hidden: true });
-    let [limit, searched, following] = [count, 0, null];
+  /** The keys that contain text, or the level if it is empty. They are read on request. */
+  function listing(text) {
+    const [rows, button] = [h("ul"), h("button", { hidden: true })];
+    const state = h("p", { class: "quiet", role: text && "status" }, text && "Searching …");
+    const source = text ? hits(scope, text) : level(scope);
+    const step = text ? HITS : ROWS;
+    let [searched, following] = [0, null];
 
     function offer(label, action) {
       Object.assign(button, { textContent: label, onclick: action, hidden: !label });
     }
 
-    async function extend() {
-      offer(wanted && "Stop", () => { limit = 0; });
-      for (;;) {
+    /** Reads until it has rowsMax rows, or has searched searchedMax keys. */
+    async function read(rowsMax, searchedMax = Infinity) {
+      const began = current;
+      offer(text && "Stop", () => { rowsMax = 0; });
+      // A search pauses only after a whole request, so that its two numbers belong together.
+      for (let mayPause = false; ;) {
         following ??= await source.next();
-        if (rows !== current) return;
+        if (began !== current) return;
         const { done, value } = following;
-        // A search pauses only after a whole request, so that its two numbers belong together.
-        if (done || (wanted ? searched && limit < 0 : rows.childElementCount >= limit)) break;
+        if (done || (mayPause && (rows.childElementCount >= rowsMax || searched >= searchedMax))) break;
         following = null;
+        mayPause = !text || value.searched !== undefined;
         if (value.searched === undefined) rows.append(row(value));
         else {
           searched = value.searched;
           state.textContent = `${whole(rows.childElementCount)} found in ${counted(searched, "key")} so far`;
-          if (rows.childElementCount >= limit) limit = -1;
         }
       }
       if (following.done) {
-        state.textContent = wanted ? `${whole(rows.childElementCount)} found in ${counted(searched, "key")}`
+        state.textContent = text ? `${whole(rows.childElementCount)} found in ${counted(searched, "key")}`
           : rows.childElementCount ? "" : "There are no keys here.";
       }
-      offer(following.done ? "" : wanted ? "Continue the search" : "Show more", () => {
-        limit = rows.childElementCount + (wanted ? HITS : ROWS);
-        page.attempt(extend);
+      offer(following.done ? "" : text ? "Continue the search" : "Show more", () => {
+        offer("");
+        page.attempt(() => enqueue(() => current.extend()));
       });
-      if (!rows.isConnected) fill(element, state, rows, button);
     }
 
-    if (wanted) fill(element, state, rows, button);
-    await extend();
+    return {
+      text,
+      read,
+      show: () => fill(element, state, rows, button),
+      extend: () => read(rows.childElementCount + step),
+      /** The arguments with which another listing reads as far as this one. A search that has paused goes no further. */
+      extent() {
+        if (!text) return [Math.max(rows.childElementCount, step)];
+        return following?.done === false ? [Infinity, searched] : [rows.childElementCount + step];
+      },
+    };
+  }
+
+  function mark(key) {
+    selected = key;
+    element.querySelector("[aria-current]")?.removeAttribute("aria-current");
+    element.querySelector(`a[href="${CSS.escape(keysAddress(prefix, key, revision))}"]`)?.setAttribute("aria-current", "true");
+  }
+
+  /** The old rows stay until the new ones are complete. */
+  async function replace() {
+    queuedRefresh = null;
+    const [old, next] = [current, listing(current.text)];
+    await next.read(...old.extent());
+    if (old !== current) return;
+    current = next;
+    next.show();
+    mark(selected);
   }
 
   return {
     element,
-    isSearching: () => wanted !== "",
+    mark,
     /** Shows the keys that contain text; the level if it is empty. */
     search(text) {
-      wanted = text;
-      return list(wanted ? HITS : ROWS);
+      const started = current = listing(text);
+      started.show();
+      return enqueue(() => started === current && started.extend());
     },
     /** Reads the rows that are shown again. */
-    refresh: () => list(Math.max(current.childElementCount, wanted ? HITS : ROWS)),
-    mark(key) {
-      selected = key;
-      current.querySelector("[aria-current]")?.removeAttribute("aria-current");
-      current.querySelector(`a[href="${CSS.escape(keysAddress(prefix, key, revision))}"]`)?.setAttribute("aria-current", "true");
-    },
+    refresh: () => queuedRefresh ??= enqueue(replace),
   };
 }

@@ -1,7 +1,7 @@
 // Reads the keys below a prefix: their count, one level, or the hits of a search. No request reads many keys.
 // A scope is {ask, prefix, revision, ranges}, where ranges are the parts of the prefix that the visitor can read.
 
-import { after } from "./binary.js";
+import { after, fromName, fromText } from "./binary.js";
 import { asFields, isBefore } from "./permissions.js";
 
 const LISTED = 100;
@@ -40,13 +40,14 @@ export async function* level(scope) {
   }
 }
 
-/** Yields {key} for each key that contains text after the prefix, and {searched} with their number after each request. */
+/** Yields {key} for each key that contains text, as it is or as a shown name, and {searched} with their number after each request. */
 export async function* hits(scope, text) {
+  const parts = [fromText(text), fromName(text)];
   let searched = 0;
   for (let [position, end] of scope.ranges) {
     for (;;) {
       const { keys, more } = await names(scope, [position, end], SEARCHED);
-      for (const key of keys) if (key.includes(text, scope.prefix.length)) yield { key };
+      for (const key of keys) if (parts.some((part) => key.includes(part))) yield { key };
       yield { searched: searched += keys.length };
       if (!more) break;
       position = `${keys.at(-1)}\0`;

@@ -1,7 +1,7 @@
 // The page Keys: the keys as a tree by prefix. It connects the list, the open value and the live changes.
 
 import { keysAddress } from "./addresses.js";
-import { fromText, name, unquote } from "./binary.js";
+import { name, unquote } from "./binary.js";
 import { changing } from "./changes.js";
 import { counted, h } from "./dom.js";
 import { follow } from "./key_follow.js";
@@ -10,7 +10,7 @@ import { countKeys } from "./key_rows.js";
 import { keyValue } from "./key_value.js";
 import { ofPrefix, rangeName } from "./permissions.js";
 
-/** While changes are followed, the list is read again at most this often. */
+/** While changes are followed, the list is read again after this pause, or four times as long as it took if that is more. */
 const RELIST_MS = 2000;
 
 /** The path to prefix, with a link for each part. */
@@ -44,20 +44,37 @@ export default {
       return now !== before;
     }
 
-    let relisting = null;
+    let [isOutdated, isRelisting, tookMs] = [false, false, 0];
+    async function relist() {
+      isRelisting = true;
+      while (isOutdated && !page.signal.aborted) {
+        await new Promise((resolve) => setTimeout(resolve, Math.max(RELIST_MS, 4 * tookMs)));
+        isOutdated = false;
+        const began = performance.now();
+        await page.attempt(() => Promise.all([count(), list.refresh()]));
+        tookMs = performance.now() - began;
+      }
+      isRelisting = false;
+    }
+
     function take(events) {
       if (revision) return;
       events.forEach(value.note);
-      if (!events.some((event) => event.is_new || event.type === "DELETE")) return;
-      relisting ??= setTimeout(async () => {
-        relisting = null;
-        await page.attempt(() => Promise.all([count(), list.isSearching() || list.refresh()]));
-      }, RELIST_MS);
+      isOutdated ||= events.some((event) => event.is_new || event.type === "DELETE");
+      if (!isRelisting) relist();
     }
 
     const reread = () => revision || Promise.all([value.show(key, { ifChanged: true }), count(), list.refresh()]);
 
-    const wanted = h("input", { type: "search", name: "text", size: 26, placeholder: "Part of a key, case-sensitive", "aria-label": "Search below this prefix, case-sensitive" });
+    const search = () => page.attempt(() => list.search(wanted.value));
+    const wanted = h("input", { type: "search", name: "text", size: 26, placeholder: "Part of a key, case-sensitive",
+      "aria-label": "Search below this prefix, case-sensitive", oninput: () => wanted.value || search() });
+    // The links to this level and to this page keep the page open, so they must end its search.
+    addEventListener("click", ({ target }) => {
+      if (!wanted.value || !target.closest("nav a")) return;
+      wanted.value = "";
+      search();
+    }, { signal: page.signal });
     const moment = h("input", { name: "revision", inputmode: "numeric", pattern: "[0-9]{0,18}", size: 9, value: revision, placeholder: "now", id: "revision" });
     const following = h("button", { onclick: async () => {
       following.disabled = true;
@@ -66,7 +83,7 @@ export default {
     } }, "Follow live");
     main.append(h("h1", {}, "Keys"),
       h("div", { class: "tools" },
-        form(() => page.attempt(() => list.search(fromText(wanted.value))), wanted, " ", h("button", {}, "Search")),
+        form(search, wanted, " ", h("button", {}, "Search")),
         form(() => page.go(keysAddress(prefix, key, moment.value)), h("label", { for: "revision" }, "As of revision "), moment, " ", h("button", {}, "Show")),
         scope.ranges.length === 1 && following, // each range would occupy one of the browser's six connections
         !revision && page.may.changeSome(all) && h("button", { onclick: () => changing.put(page, prefix) }, "Put a key"),
@@ -88,7 +105,7 @@ export default {
       page.attempt(async () => {
         await value.show(key);
         value.element.firstChild?.scrollIntoView({ block: "nearest" }); // on a phone, the value is above the list
-        if (await count() && !list.isSearching()) await list.refresh();
+        if (await count()) await list.refresh();
       });
       return true;
     });
