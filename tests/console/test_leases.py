@@ -16,10 +16,10 @@ def test_all_leases_and_their_keys_can_be_reached(browser, tmp_path, viewport):
         ids = [store.grant(3600 + 10 * number) for number in range(149)] + [store.grant(9000, -5)]
         store.put_all(keys, lease=-5)
         with visiting(browser, store.url("leases"), viewport=viewport) as page:
-            expect(page.locator("td code")).to_have_text([f"{each:x}" for each in ids[:100]])
+            expect(page.locator("td code")).to_have_text([f"{each:016x}" for each in ids[:100]])
             expect(page.get_by_text("1 to 100 of 150 leases")).to_be_visible()
             button(page, "Next").click()
-            expect(page.locator("td code")).to_have_text([f"{each:x}" for each in ids[100:]])
+            expect(page.locator("td code")).to_have_text([f"{each:016x}" for each in ids[100:]])
             expect(button(page, "Next")).to_be_disabled()
             expect_no_overflow(page)
             page.get_by_role("link", name="and 127 more").click()
@@ -46,7 +46,7 @@ def test_a_revocation_deletes_only_the_keys_that_it_has_named(browser, tmp_path)
             store.put(b"newer", lease=lease)
             button(page, "Revoke").click()
             dialog = page.get_by_role("dialog")
-            expect(dialog.get_by_role("heading")).to_have_text(f"Revoke the lease {lease:x}?")
+            expect(dialog.get_by_role("heading")).to_have_text(f"Revoke the lease {lease:016x}?")
             expect(dialog.locator("li")).to_have_text(["listed", "newer"])
             store.put(b"newer")  # the number of its keys stays the same
             store.put(b"newest", lease=lease)

@@ -66,7 +66,7 @@ def test_a_reader_is_offered_no_change_and_gets_no_error(browser, store):
             ("keys/%2fapp%2f/%2fapp%2fa/", "Version 1", ["Search", "Show", "Follow live", "History in the archive"]),
             ("keys/%2fother%2f//", "Your roles permit no reads here.", ["Search", "Show"]),
             ("space", "Choose a prefix that you can read: /app/", ["Count"]),
-            ("leases", "/app/own", []),
+            ("leases", "/app/own", ["Search"]),
             ("access", "read /app/…", []),
             ("load", "Only root can open this page.", []),
             ("actors", "Only root can open this page.", []),
@@ -112,10 +112,12 @@ def test_a_user_revokes_only_leases_whose_keys_they_can_all_read_and_write(brows
     store.client.lease.LeaseGrant(pb.LeaseGrantRequest(TTL=60, ID=0xB1), metadata=root)
     store.client.kv.Put(pb.PutRequest(key=b"/app/session", lease=0xB1), metadata=root)
     with logged_in(browser, store, "writer", "leases") as page:
-        expect(page.locator("tr", has=button(page, "Revoke")).locator("code")).to_have_text(["b1", "a1"])
+        expect(page.locator("tr", has=button(page, "Revoke")).locator("code")).to_have_text(
+            [f"{each:016x}" for each in (0xB1, OWN)]
+        )
         button(page, "Revoke").first.click()
         button(page.get_by_role("dialog"), "Revoke").click()
-        expect(page.locator("td code")).to_have_text(["a1", "a2"])
+        expect(page.locator("td code")).to_have_text([f"{each:016x}" for each in (OWN, SHARED)])
 
 
 def test_a_writer_changes_keys_only_within_their_prefix(browser, store):

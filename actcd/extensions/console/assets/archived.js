@@ -1,6 +1,6 @@
 // The history of a key in the member's archive, including deletions and compacted revisions.
 
-import { h, whole } from "./dom.js";
+import { h } from "./dom.js";
 import { recognize } from "./values.js";
 
 /** A section that offers the archived changes of key, newest first. It stays empty if the member has no archive. */
@@ -13,7 +13,7 @@ export function archived(page, key) {
       const { changes, more, earlier } = await page.ask("archived", { key: btoa(key), before }).finally(() => { button.disabled = false; });
       button.remove();
       for (const { type, revision, time, value } of changes) {
-        section.append(h("h3", {}, `${type === "DELETE" ? "Deleted" : "Put"} at revision ${whole(revision)}`,
+        section.append(h("h3", {}, `${type === "DELETE" ? "Deleted" : "Put"} at revision ${revision}`,
           time && h("span", { class: "quiet" }, `, ${new Date(time).toLocaleString()}`)));
         if (type === "PUT") section.append(h("pre", { tabindex: 0 }, recognize(atob(value)).text));
       }

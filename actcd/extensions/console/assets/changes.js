@@ -1,10 +1,10 @@
 // Changes. Each is described in a dialog, and made after a confirmation. Its request outlasts the page.
 
-import { hexadecimal } from "./addresses.js";
 import { ask, Refusal } from "./api.js";
 import { fromText, name, toText } from "./binary.js";
 import { confirm } from "./dialog.js";
 import { counted, h } from "./dom.js";
+import { entered, leaseId, revisionField } from "./ids.js";
 import { leaseKeys } from "./lease_keys.js";
 import { asFields, ofPrefix } from "./permissions.js";
 
@@ -73,7 +73,7 @@ export const changing = {
   revoke(page, id) {
     let lease;
     confirm(page, {
-      title: `Revoke the lease ${hexadecimal(id)}?`,
+      title: `Revoke the lease ${leaseId(id)}?`,
       verb: "Revoke",
       async describe() {
         lease = await ask("lease", { id });
@@ -91,11 +91,11 @@ export const changing = {
   },
 
   compact(page, revision) {
-    const to = h("input", { id: "to", inputmode: "numeric", pattern: "[0-9]{1,18}", required: true, value: revision });
+    const to = revisionField({ id: "to", required: true, value: revision });
     confirm(page, { title: "Compact history?", verb: "Compact",
       body: [paragraph("Values that were overwritten or deleted before this revision are removed permanently. Watchers that have not reached it yet are cancelled."),
         field("Revision", to)],
-      act: async () => { await ask("KV/Compact", { revision: to.value }); } });
+      act: async () => { await ask("KV/Compact", { revision: entered(to) }); } });
   },
 
   defragment(page, member) {

@@ -22,6 +22,8 @@ export function fill(element, ...children) {
   if (wanted) [...element.querySelectorAll(focused.localName)].find((each) => identity(each) === wanted)?.focus({ preventScroll: true });
 }
 
+export const form = (submit, ...children) => h("form", { onsubmit: (event) => { event.preventDefault(); submit(); } }, children);
+
 const SVG = "http://www.w3.org/2000/svg";
 
 /** Creates an SVG element. */
@@ -44,6 +46,7 @@ function scaled(value, units) {
 
 export const count = (value) => scaled(value, ["", "k", "M", "G"]);
 export const bytes = (value) => scaled(Number(value), [" B", " kB", " MB", " GB", " TB"]); // as the commands print sizes
+/** For amounts. Revisions and ids have no spaces (ids.js). */
 export const whole = (value) => Number(value).toLocaleString("en").replaceAll(",", "\u202f");
 
 /** A number with its noun, which is given in the singular. */

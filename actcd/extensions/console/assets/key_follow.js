@@ -3,7 +3,7 @@
 import { keysAddress } from "./addresses.js";
 import { LOGGED_OUT } from "./api.js";
 import { name } from "./binary.js";
-import { fill, h, whole } from "./dom.js";
+import { fill, h } from "./dom.js";
 import { asFields, rangeName } from "./permissions.js";
 import { recognize } from "./values.js";
 
@@ -15,7 +15,7 @@ const isFinal = ({ status }) => status >= 400 && status < 500 && status !== 429;
 function eventRow(prefix, { type, key, value, revision }) {
   const { text } = recognize(atob(value));
   return h("li", {}, h("b", {}, type), " ", h("a", { href: keysAddress(prefix, atob(key)) }, name(atob(key))), " ",
-    h("span", { class: "quiet" }, `${whole(revision)} ${text.slice(0, CHARACTERS)}${text.length > CHARACTERS ? "…" : ""}`));
+    h("span", { class: "quiet" }, `revision ${revision} · ${text.slice(0, CHARACTERS)}${text.length > CHARACTERS ? "…" : ""}`));
 }
 
 function gapRow(from, next) {

@@ -2,7 +2,7 @@
 
 import { keysAddress } from "./addresses.js";
 import { difference } from "./differences.js";
-import { h, whole } from "./dom.js";
+import { h } from "./dom.js";
 import { read } from "./key_rows.js";
 
 const VERSIONS = 10;
@@ -16,18 +16,18 @@ export function history(page, scope, kv) {
   async function step() {
     const revision = kv.mod_revision;
     if (kv.version === "1") {
-      button.before(h("h3", {}, `Created at revision ${whole(revision)}`));
+      button.before(h("h3", {}, `Created at revision ${revision}`));
       return false;
     }
     try {
       const { kvs: [before] } = await read(scope, { key: kv.key, revision: String(BigInt(revision) - 1n) });
-      button.before(h("h3", {}, h("a", { href: keysAddress(scope.prefix, atob(kv.key), revision) }, `Revision ${whole(revision)}`)),
+      button.before(h("h3", {}, h("a", { href: keysAddress(scope.prefix, atob(kv.key), revision) }, `Revision ${revision}`)),
         ...difference(atob(before.value ?? ""), atob(kv.value ?? "")));
       kv = before;
       return true;
     } catch (error) {
       if (error.status !== COMPACTED) throw error;
-      button.before(h("p", { class: "quiet" }, `The versions before revision ${whole(revision)} were compacted, so the store no longer has them.`));
+      button.before(h("p", { class: "quiet" }, `The versions before revision ${revision} were compacted, so the store no longer has them.`));
       return false;
     }
   }

@@ -1,10 +1,11 @@
 // The open key of the page Keys: its value, and what can be done with it.
 
-import { hexadecimal, leaseAddress } from "./addresses.js";
+import { leaseAddress } from "./addresses.js";
 import { archived } from "./archived.js";
 import { name, toText } from "./binary.js";
 import { changing } from "./changes.js";
-import { bytes, fill, h, whole } from "./dom.js";
+import { bytes, fill, h } from "./dom.js";
+import { leaseId } from "./ids.js";
 import { history } from "./key_history.js";
 import { read } from "./key_rows.js";
 import { ofKey } from "./permissions.js";
@@ -25,8 +26,8 @@ function described(page, scope, key, kv) {
   const value = atob(kv.value ?? "");
   const { kind, text } = recognize(value);
   return [
-    h("p", { class: "quiet" }, `${kind}, ${bytes(value.length)}. Version ${kv.version}, last changed at revision ${whole(kv.mod_revision)}, created at ${whole(kv.create_revision)}`,
-      kv.lease && [", attached to ", h("a", { href: leaseAddress(kv.lease) }, `lease ${hexadecimal(kv.lease)}`)], "."),
+    h("p", { class: "quiet" }, `${kind}, ${bytes(value.length)}. Version ${kv.version}, last changed at revision ${kv.mod_revision}, created at ${kv.create_revision}`,
+      kv.lease && [", attached to ", h("a", { href: leaseAddress(kv.lease) }, `lease ${leaseId(kv.lease)}`)], "."),
     !scope.revision && page.may.change(ofKey(key)) && tools(page, key, kv),
     h("pre", { tabindex: 0 }, text),
     kv.version > 1 && history(page, scope, kv),
@@ -44,7 +45,7 @@ export function keyValue(page, scope) {
   /** Points out a later change. The value stays, because the visitor may be reading it. */
   function markIfOutdated() {
     fill(outdated, shown && change && BigInt(change.revision) > BigInt(shown.revision) && [
-      `The key was ${change.type === "DELETE" ? "deleted" : "changed"} at revision ${whole(change.revision)}. `,
+      `The key was ${change.type === "DELETE" ? "deleted" : "changed"} at revision ${change.revision}. `,
       h("button", { onclick: () => page.attempt(show) }, "Show its current state")]);
   }
 

@@ -3,7 +3,8 @@
 import { keysAddress } from "./addresses.js";
 import { name, unquote } from "./binary.js";
 import { changing } from "./changes.js";
-import { counted, h } from "./dom.js";
+import { counted, form, h } from "./dom.js";
+import { entered, revisionField } from "./ids.js";
 import { follow } from "./key_follow.js";
 import { keyList } from "./key_list.js";
 import { countKeys } from "./key_rows.js";
@@ -20,8 +21,6 @@ function trail(prefix, revision) {
   return h("nav", { class: "trail", "aria-label": "Path" }, h("a", { href: keysAddress("", "", revision) }, "all keys"),
     parts.map((part) => [" › ", h("a", { href: keysAddress(path += part, "", revision) }, name(part))]));
 }
-
-const form = (submit, ...children) => h("form", { onsubmit: (event) => { event.preventDefault(); submit(); } }, children);
 
 export default {
   title: "Keys",
@@ -75,7 +74,7 @@ export default {
       wanted.value = "";
       search();
     }, { signal: page.signal });
-    const moment = h("input", { name: "revision", inputmode: "numeric", pattern: "[0-9]{0,18}", size: 9, value: revision, placeholder: "now", id: "revision" });
+    const moment = revisionField({ name: "revision", value: revision, placeholder: "now", id: "revision" });
     const following = h("button", { onclick: async () => {
       following.disabled = true;
       await page.attempt(() => follow(page, prefix, scope.ranges[0], live, { take, reread }));
@@ -84,7 +83,7 @@ export default {
     main.append(h("h1", {}, "Keys"),
       h("div", { class: "tools" },
         form(search, wanted, " ", h("button", {}, "Search")),
-        form(() => page.go(keysAddress(prefix, key, moment.value)), h("label", { for: "revision" }, "As of revision "), moment, " ", h("button", {}, "Show")),
+        form(() => page.go(keysAddress(prefix, key, entered(moment))), h("label", { for: "revision" }, "As of revision "), moment, " ", h("button", {}, "Show")),
         scope.ranges.length === 1 && following, // each range would occupy one of the browser's six connections
         !revision && page.may.changeSome(all) && h("button", { onclick: () => changing.put(page, prefix) }, "Put a key"),
         !revision && prefix !== "" && page.may.change(all) && h("button", { onclick: () => changing.removePrefix(page, prefix) }, "Delete this prefix")),

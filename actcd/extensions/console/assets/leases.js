@@ -1,9 +1,10 @@
 // Leases, ordered by the time left, and one lease with all its keys.
 
-import { hexadecimal, keysAddress, leaseAddress } from "./addresses.js";
+import { keysAddress, leaseAddress } from "./addresses.js";
 import { name } from "./binary.js";
 import { changing } from "./changes.js";
-import { counted, fill, h, table, whole } from "./dom.js";
+import { counted, fill, form, h, table, whole } from "./dom.js";
+import { entered, leaseField, leaseId, leaseNumber } from "./ids.js";
 import { leaseKeys } from "./lease_keys.js";
 
 /** PAGE_SIZE of leases.py. */
@@ -22,7 +23,7 @@ const revokeButton = (page, lease) => lease.may_revoke && h("button", { onclick:
 function row(page, lease) {
   const rest = lease.key_count - lease.keys.length;
   return [
-    h("a", { href: leaseAddress(lease.id) }, h("code", {}, hexadecimal(lease.id))),
+    h("a", { href: leaseAddress(lease.id) }, h("code", {}, leaseId(lease.id))),
     h("span", { class: "time" }, left(lease.ttl), " ", h("meter", { min: 0, max: lease.granted_ttl, value: lease.ttl, "aria-hidden": "true" })),
     h("span", { class: "time" }, left(lease.granted_ttl)),
     lease.key_count ? h("ul", {}, lease.keys.map((key) => h("li", {}, keyLink(atob(key)))),
@@ -34,7 +35,9 @@ function row(page, lease) {
 
 function showAll(main, page) {
   const shown = h("div");
-  main.append(h("h1", {}, "Leases"), shown);
+  const id = leaseField({ id: "lease", required: true });
+  main.append(h("h1", {}, "Leases"), h("div", { class: "tools" }, form(() => page.go(leaseAddress(leaseNumber(entered(id)))),
+    h("label", { for: "lease" }, "Lease id "), id, " ", h("button", {}, "Search"))), shown);
   let wanted = 0;
   const turn = (label, start, isPossible) => h("button", { disabled: !isPossible, onclick: () => { wanted = start; page.refresh(); } }, label);
   page.every(PAUSE_MS, "leases", () => ({ start: String(wanted) }), ({ count, start, leases }) => {
@@ -49,7 +52,7 @@ function showAll(main, page) {
 
 function showOne(main, page, id) {
   const [state, keys] = [h("p"), h("div")];
-  main.append(h("h1", {}, h("a", { href: "#leases" }, "Leases"), " › ", hexadecimal(id)), state, keys);
+  main.append(h("h1", {}, h("a", { href: "#leases" }, "Leases"), " › ", leaseId(id)), state, keys);
   let digest = "";
   page.every(PAUSE_MS, "lease", () => ({ id }), (lease) => {
     fill(state, `${left(lease.ttl)} of ${left(lease.granted_ttl)} left. It has ${counted(lease.key_count, "key")}`,
@@ -68,8 +71,8 @@ export default {
   needsLeader: true,
 
   open(main, page) {
-    const [id = ""] = page.rest;
-    if (/^-?\d{1,19}$/.test(id)) showOne(main, page, id);
+    const id = leaseNumber(page.rest[0] ?? "");
+    if (id) showOne(main, page, id);
     else showAll(main, page);
   },
 };

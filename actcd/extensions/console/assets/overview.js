@@ -1,19 +1,19 @@
 // The members, their problems, and charts of the last ten minutes.
 
-import { hexadecimal } from "./addresses.js";
 import { chart } from "./chart.js";
 import { changing } from "./changes.js";
-import { bytes, count, counted, fill, h, seconds, shortTables, table, whole } from "./dom.js";
+import { bytes, count, counted, fill, h, seconds, shortTables, table } from "./dom.js";
+import { memberId } from "./ids.js";
 
 const HEADINGS = ["Member", "Role", "Term", "Index", "etcd version", "Size", "Round trip", "Disk sync, p99"];
 
 function row(member) {
   const { status } = member;
   return [
-    h("span", { title: member.id ? `${hexadecimal(member.id)} ${member.urls.join(" ")}` : "" }, member.name),
+    h("span", { title: member.id ? `${memberId(member.id)} ${member.urls.join(" ")}` : "" }, member.name),
     h("span", { class: `role ${member.role}` }, member.role),
-    status.raftTerm ? whole(status.raftTerm) : "–",
-    status.raftIndex ? whole(status.raftIndex) : "–",
+    status.raftTerm ?? "–",
+    status.raftIndex ?? "–",
     status.version ?? "–",
     status.dbSize ? bytes(status.dbSize) : "–",
     seconds(member.round_trip_s),
@@ -24,7 +24,7 @@ function row(member) {
 function headline({ members, revision, member, release }) {
   const leader = members.find((each) => each.role === "leader");
   const who = members.length === 1 ? "One member" : `${members.length} members, ${leader ? `led by ${leader.name}` : "without a leader"}`;
-  return [who, h("span", { class: "quiet" }, ` revision ${whole(revision)} · ${member} runs actcd ${release}`)];
+  return [who, h("span", { class: "quiet" }, ` revision ${revision} · ${member} runs actcd ${release}`)];
 }
 
 function archiveRow({ url, lag_s, lag_revisions, is_writer, is_lag_known, failing_count }) {
@@ -64,7 +64,7 @@ function wayToLeader(leader, own) {
   const url = leader.urls.find((each) => each.startsWith(`${location.protocol}//`)) ?? leader.urls.find((each) => /^https?:\/\//.test(each));
   return h("p", { class: "quiet way" }, "Only the leader can hand over its role. ",
     url ? ["Open ", h("a", { href: `${url.replace(/\/$/, "")}/console/` }, `the console of ${leader.name}`), ", or run "] : "Run ",
-    h("code", {}, `actcd move-leader ${own?.role === "follower" ? hexadecimal(own.id) : "MEMBER_ID"} --endpoints ${url ?? leader.urls[0] ?? "URL"}`),
+    h("code", {}, `actcd move-leader ${own?.role === "follower" ? memberId(own.id) : "MEMBER_ID"} --endpoints ${url ?? leader.urls[0] ?? "URL"}`),
     own?.role === "follower" && ` to make ${own.name} the leader`, ".");
 }
 
