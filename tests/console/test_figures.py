@@ -5,7 +5,7 @@ import re
 import pytest
 
 from actcd.core.sizes import human_size
-from tests.console.browsing import PHONE, button, expect, expect_no_overflow, visiting
+from tests.console.browsing import PHONE, button, expect, expect_no_overflow, visiting, wait_for_responses
 from tests.console.stores import store_in
 
 pytestmark = pytest.mark.console
@@ -44,6 +44,6 @@ def test_a_table_that_updates_itself_stays_open(browser, tmp_path):
             rows = page.locator("td[data-heading=Took]")
             expect(rows).to_have_count(20)
             button(page, "Show all").click()
-            rows.first.element_handle().wait_for_element_state("hidden")  # a response has replaced it
+            wait_for_responses(page, "overview")
             expect(rows.nth(29)).to_be_visible()
             assert "iB" not in page.locator("main").text_content()

@@ -21,7 +21,7 @@ from actcd.archive.buckets.objects import Folder
 from actcd.archive.format.catalog import Catalog
 from actcd.proto import rpc_pb2 as pb
 from actcd.release import VERSION
-from tests.console.browsing import CONSOLE, PHONE, expect, extension, log_in_by_hand, visiting
+from tests.console.browsing import CONSOLE, PHONE, expect, extension, log_in_by_hand, visiting, wait_for_responses
 from tests.e2e.client import connect
 from tests.e2e.cluster import cluster_of
 from tests.e2e.harness import Server, actcd, running, wait_for
@@ -581,8 +581,20 @@ def test_a_search_goes_on_after_many_hits_and_survives_a_click(browser, tmp_path
 def test_the_focus_survives_a_refresh_and_skipping_keeps_the_page(open_page):
     page = open_page("leases")
     (link := page.get_by_role("link", name="lock/one")).focus()
-    link.element_handle().wait_for_element_state("hidden")  # a refresh has replaced it
+    wait_for_responses(page, "leases")
     expect(link).to_be_focused()
     page.get_by_text("Skip to the content").press("Enter")
     expect(page.locator("main")).to_be_focused()
     assert page.url.endswith("#leases")
+
+
+@pytest.mark.parametrize(("name", "part"), [("overview", "td .role"), ("actors", ".detail code"), ("load", "td")])
+def test_a_selection_survives_a_refresh(server, open_page, name, part):
+    page, ended = open_page(name), threading.Event()
+    with connect(server.endpoint) as client:
+        _stream = watch(client, ended)
+        page.locator(part, has_text="orders/" if name == "load" else None).first.select_text()
+        selected = page.evaluate("getSelection().toString()")
+        wait_for_responses(page, name)
+        ended.set()
+        assert page.evaluate("getSelection().toString()") == selected != ""

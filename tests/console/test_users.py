@@ -113,9 +113,9 @@ def test_a_user_revokes_only_leases_whose_keys_they_can_all_read_and_write(brows
     store.client.kv.Put(pb.PutRequest(key=b"/app/session", lease=0xB1), metadata=root)
     with logged_in(browser, store, "writer", "leases") as page:
         expect(page.locator("tr", has=button(page, "Revoke")).locator("code")).to_have_text(
-            [f"{each:016x}" for each in (0xB1, OWN)]
+            [f"{each:016x}" for each in (OWN, 0xB1)]
         )
-        button(page, "Revoke").first.click()
+        button(page, "Revoke").last.click()
         button(page.get_by_role("dialog"), "Revoke").click()
         expect(page.locator("td code")).to_have_text([f"{each:016x}" for each in (OWN, SHARED)])
 

@@ -39,9 +39,9 @@ class Leases:
         self._changes = changes
 
     async def page(self, visitor: Visitor, question: Question) -> Answer:
-        """Return the visitor's leases in the order of their expiry, from the position *start* on."""
+        """Return the visitor's leases in the order of their ids, which no keep-alive changes, from *start* on."""
         start = whole(question, "start")
-        ids = await self._ids(visitor)
+        ids = sorted(await self._ids(visitor))
         start = min(start, max(len(ids) - 1, 0) // PAGE_SIZE * PAGE_SIZE)  # later pages may have expired
         found = [await self._read(visitor, each) for each in ids[start : start + PAGE_SIZE]]
         leases = [self._described(visitor, each, slice(LISTED_KEYS_MAX)) for each in found if each is not None]
@@ -68,7 +68,6 @@ class Leases:
         return {}
 
     async def _ids(self, visitor: Visitor) -> list[int]:
-        """Return the ids of the visitor's leases, in the order of their expiry."""
         caller = visitor.caller if visitor.is_root else None  # the API needs permission for all leased keys
         found = await self._pending.call(PATHS["LeaseLeases"], pb.LeaseLeasesRequest(), pb.LeaseLeasesResponse, caller)
         if visitor.is_root or not found.leases:

@@ -2,6 +2,7 @@
 
 import { arrow } from "./arrows.js";
 import { count, fill, h, seconds, svg, table, whole } from "./dom.js";
+import { update } from "./update.js";
 
 /** Actors by column, in the order in which a write passes them.  All others are in the last column. */
 const COLUMNS = [
@@ -124,7 +125,7 @@ export default {
       const kinds = Object.entries(actor.kinds).sort((one, two) => two[1][1] - one[1][1]);
       const tellers = (kind) => rates.filter((each) => each.to === actor.name && each.kind === kind && each.rate > 0).map(({ from }) => label(from));
       const tells = rates.filter(({ from, to, rate }) => from === actor.name && to !== from && rate > 0).sort((one, two) => two.rate - one.rate);
-      fill(detail,
+      update(detail,
         h("h2", {}, actor.name, actor.alike > 1 && ` × ${actor.alike}`),
         h("p", {}, what, " ", h("code", {}, `${actor.module.replace("actcd.", "").replaceAll(".", "/")}.py`)),
         h("p", { class: "quiet" }, more.join(" ")),
@@ -139,7 +140,7 @@ export default {
       before = now;
       now = { at: performance.now(), actors: together(answer.actors), flows: flows(answer.actors) };
       draw();
-      fill(extensions, h("h2", {}, "Extensions"), table(["Extension", "State", "Starts", "Last error", "Mailbox"],
+      update(extensions, h("h2", {}, "Extensions"), table(["Extension", "State", "Starts", "Last error", "Mailbox"],
         answer.extensions.map((each) => [
           h("span", { title: each.actor }, each.name), each.failing ? `failing (${each.state})` : each.state, whole(each.restarts + 1), each.last_error || "–", whole(each.mailbox_depth)])));
     });

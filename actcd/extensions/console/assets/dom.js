@@ -1,10 +1,10 @@
 // Creates elements, and formats numbers. Text is always inserted as text nodes, so it cannot become markup.
 
-/** Creates an element. Attributes on* become listeners; children are text or elements. false and null are ignored. */
+/** Creates an element. Attributes on* become handlers; children are text or elements. false and null are ignored. */
 export function h(name, attributes = {}, ...children) {
   const element = document.createElement(name);
   for (const [key, value] of Object.entries(attributes)) {
-    if (key.startsWith("on")) element.addEventListener(key.slice(2), value);
+    if (key.startsWith("on")) element[key] = value;
     else if (value !== false && value != null) element.setAttribute(key, value === true ? "" : value);
   }
   fill(element, ...children);
@@ -68,18 +68,17 @@ export function table(headings, rows, attributes = {}) {
 
 /**
  * Returns a function like table, which shows only the first rows of a longer table, with a button for all of them.
- * It remembers that choice by the first heading, because pages replace their tables with each response.
+ * It remembers that choice by the first heading, because pages make their tables anew with each response.
  */
 export function shortTables(most) {
   const opened = new Set();
   return function shortTable(headings, rows, attributes) {
     const isCut = rows.length > most && !opened.has(headings[0]);
-    function open() {
+    function open({ target }) {
       opened.add(headings[0]);
-      element.replaceWith(shortTable(headings, rows, attributes));
+      target.closest("div").replaceWith(shortTable(headings, rows, attributes));
     }
-    const element = h("div", {}, table(headings, isCut ? rows.slice(0, most) : rows, attributes),
+    return h("div", {}, table(headings, isCut ? rows.slice(0, most) : rows, attributes),
       isCut && h("p", { class: "quiet" }, `${most} of ${whole(rows.length)} rows `, h("button", { onclick: open }, "Show all")));
-    return element;
   };
 }

@@ -1,4 +1,4 @@
-// Leases, ordered by the time left, and one lease with all its keys.
+// Leases, ordered by id, and one lease with all its keys.
 
 import { keysAddress, leaseAddress } from "./addresses.js";
 import { name } from "./binary.js";
@@ -6,6 +6,7 @@ import { changing } from "./changes.js";
 import { counted, fill, form, h, table, whole } from "./dom.js";
 import { entered, leaseField, leaseId, leaseNumber } from "./ids.js";
 import { leaseKeys } from "./lease_keys.js";
+import { update } from "./update.js";
 
 /** PAGE_SIZE of leases.py. */
 const ROWS = 100;
@@ -24,7 +25,7 @@ function row(page, lease) {
   const rest = lease.key_count - lease.keys.length;
   return [
     h("a", { href: leaseAddress(lease.id) }, h("code", {}, leaseId(lease.id))),
-    h("span", { class: "time" }, left(lease.ttl), " ", h("meter", { min: 0, max: lease.granted_ttl, value: lease.ttl, "aria-hidden": "true" })),
+    h("span", { class: "time" }, h("meter", { min: 0, max: lease.granted_ttl, value: lease.ttl, "aria-hidden": "true" }), " ", left(lease.ttl)),
     h("span", { class: "time" }, left(lease.granted_ttl)),
     lease.key_count ? h("ul", {}, lease.keys.map((key) => h("li", {}, keyLink(atob(key)))),
       rest > 0 && h("li", {}, h("a", { href: leaseAddress(lease.id) }, `and ${whole(rest)} more`)),
@@ -38,13 +39,20 @@ function showAll(main, page) {
   const id = leaseField({ id: "lease", required: true });
   main.append(h("h1", {}, "Leases"), h("div", { class: "tools" }, form(() => page.go(leaseAddress(leaseNumber(entered(id)))),
     h("label", { for: "lease" }, "Lease id "), id, " ", h("button", {}, "Search"))), shown);
-  let wanted = 0;
-  const turn = (label, start, isPossible) => h("button", { disabled: !isPossible, onclick: () => { wanted = start; page.refresh(); } }, label);
-  page.every(PAUSE_MS, "leases", () => ({ start: String(wanted) }), ({ count, start, leases }) => {
+  // The address has the position, so that Back returns to it.
+  let [, wanted] = page.rest;
+  page.onAddress(([lease, start]) => {
+    if (lease) return false;
+    wanted = start;
+    page.refresh();
+    return true;
+  });
+  const turn = (label, start, isPossible) => h("button", { disabled: !isPossible, onclick: () => page.go(`#leases//${Math.max(start, 0)}`) }, label);
+  page.every(PAUSE_MS, "leases", () => ({ start: wanted || "0" }), ({ count, start, leases }) => {
     const whose = page.session.is_root ? "" : " with keys that you can read";
-    if (!count) return fill(shown, h("p", { class: "quiet" }, `There are no leases${whose}.`));
+    if (!count) return update(shown, h("p", { class: "quiet" }, `There are no leases${whose}.`));
     const part = count > ROWS ? `${whole(start + 1)} to ${whole(Math.min(start + ROWS, count))} of ` : "";
-    fill(shown, h("p", { class: "tools" }, h("span", { class: "quiet" }, `${part}${counted(count, "lease")}${whose}, by the time left`),
+    update(shown, h("p", { class: "tools" }, h("span", { class: "quiet" }, `${part}${counted(count, "lease")}${whose}, by id`),
       count > ROWS && [turn("Previous", start - ROWS, start > 0), turn("Next", start + ROWS, start + ROWS < count)]),
     table(["Lease", "Time left", "TTL", "Keys", ""], leases.map((lease) => row(page, lease)), { class: "leases" }));
   }, { isCostly: true });
@@ -55,13 +63,13 @@ function showOne(main, page, id) {
   main.append(h("h1", {}, h("a", { href: "#leases" }, "Leases"), " › ", leaseId(id)), state, keys);
   let digest = "";
   page.every(PAUSE_MS, "lease", () => ({ id }), (lease) => {
-    fill(state, `${left(lease.ttl)} of ${left(lease.granted_ttl)} left. It has ${counted(lease.key_count, "key")}`,
+    update(state, `${left(lease.ttl)} of ${left(lease.granted_ttl)} left. It has ${counted(lease.key_count, "key")}`,
       lease.has_other_keys && `, and ${OTHER_KEYS}`, ". ", revokeButton(page, lease));
     if (digest !== lease.digest) fill(keys, leaseKeys(page, lease, keyLink));
     digest = lease.digest;
   }, { isCostly: true, onMissing({ message }) {
     digest = "";
-    fill(state, message);
+    update(state, message);
     fill(keys);
   } });
 }

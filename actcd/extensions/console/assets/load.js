@@ -1,7 +1,8 @@
 // The load of this member by user, address, method and prefix; written keys, watchers and limits.
 
 import { name, visible } from "./binary.js";
-import { bytes, count, fill, h, seconds, shortTables, whole } from "./dom.js";
+import { bytes, count, h, seconds, shortTables, whole } from "./dom.js";
+import { update } from "./update.js";
 
 const ROWS = 8;
 const TABLES = {
@@ -61,7 +62,7 @@ export default {
       latest = response;
       const [text, tables] = draw(response, ORDERS[order.value], table);
       summary.textContent = text;
-      fill(shown, tables);
+      update(shown, tables);
     }
 
     page.every(100, "load", () => ({}), (response) => paused.checked || show(response));

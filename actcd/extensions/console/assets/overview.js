@@ -2,8 +2,9 @@
 
 import { chart } from "./chart.js";
 import { changing } from "./changes.js";
-import { bytes, count, counted, fill, h, seconds, shortTables, table } from "./dom.js";
+import { bytes, count, counted, h, seconds, shortTables, table } from "./dom.js";
 import { memberId } from "./ids.js";
+import { update } from "./update.js";
 
 const HEADINGS = ["Member", "Role", "Term", "Index", "etcd version", "Size", "Round trip", "Disk sync, p99"];
 
@@ -24,7 +25,7 @@ function row(member) {
 function headline({ members, revision, member, release }) {
   const leader = members.find((each) => each.role === "leader");
   const who = members.length === 1 ? "One member" : `${members.length} members, ${leader ? `led by ${leader.name}` : "without a leader"}`;
-  return [who, h("span", { class: "quiet" }, ` revision ${revision} · ${member} runs actcd ${release}`)];
+  return [who, h("span", { class: "quiet" }, ` revision ${revision}`, ` · ${member} runs actcd ${release}`)];
 }
 
 function archiveRow({ url, lag_s, lag_revisions, is_writer, is_lag_known, failing_count }) {
@@ -101,7 +102,7 @@ export default {
       const first = answer.points[0]?.[0] ?? Infinity;
       points = [...points.filter((point) => point[0] < first), ...answer.points].filter((point) => point[0] > now - 600);
       for (const each of charts) each.draw(points, now);
-      fill(title, headline(answer));
+      update(title, headline(answer));
       revision = answer.revision;
       // Only the leader can transfer the leadership, and only to a reachable follower.
       const own = answer.members.find((member) => member.id === answer.member_id);
@@ -109,17 +110,17 @@ export default {
       const mayMove = page.may.maintain && leader !== undefined && answer.members.length > 1;
       const offers = mayMove && leader === own;
       const headings = [...HEADINGS, ...(answer.list ? ["Keeps up"] : []), ...(offers ? [""] : [])];
-      fill(members, answer.list && toleranceOf(answer.list), table(headings, machines(answer).map((member) => [
+      update(members, answer.list && toleranceOf(answer.list), table(headings, machines(answer).map((member) => [
         ...row(member),
         ...(answer.list ? [health(member)] : []),
         ...(offers ? [member.role === "follower" ? h("button", { onclick: () => changing.lead(page, member) }, "Make leader") : ""] : []),
       ])), mayMove && !offers && wayToLeader(leader, own));
-      fill(archives, ...(answer.archives.length ? [h("h2", {}, "Archive"), table(["Place", "State", "Missing"], answer.archives.map(archiveRow))] : []));
-      fill(slow, page.session.is_root && [h("h2", {}, "Slow requests"), answer.slow.length
+      update(archives, ...(answer.archives.length ? [h("h2", {}, "Archive"), table(["Place", "State", "Missing"], answer.archives.map(archiveRow))] : []));
+      update(slow, page.session.is_root && [h("h2", {}, "Slow requests"), answer.slow.length
         ? slowTable(["Ended", "Request", "Took", "Waited for", "Client"], answer.slow.map((each) => [
           new Date(each.ended_s * 1000).toLocaleTimeString(), each.method.split(".").at(-1), seconds(each.took_s), each.waited_for || "unknown", each.peer]))
         : h("p", { class: "quiet" }, "None recently.")]);
-      fill(notices, ...answer.notices.map((notice) => h("article", { class: notice.is_severe ? "notice" : "notice warning" },
+      update(notices, ...answer.notices.map((notice) => h("article", { class: notice.is_severe ? "notice" : "notice warning" },
         h("h2", {}, notice.title), h("p", {}, notice.text), page.may.maintain && notice.alarm
           && h("button", { onclick: () => changing.disarm(page, notice.alarm, notice.title) }, "Disarm"))));
     });
