@@ -1,13 +1,16 @@
 """Users with few permissions see, and are offered, only what is theirs. The member enforces it."""
 
+import json
 from base64 import b64encode
 from contextlib import contextmanager
+from urllib.request import Request, urlopen
 
 import pytest
 
 from actcd.proto import rpc_pb2 as pb
 from tests.console.browsing import CONSOLE, ask, button, expect, log_in_by_hand, visiting
 from tests.console.stores import store_in
+from tests.e2e.harness import wait_for
 
 pytestmark = pytest.mark.console
 
@@ -24,6 +27,12 @@ ROLES = {
 """Each is also the name and the password of a user."""
 
 
+def knows_its_archive(store):
+    request = Request(store.url("").replace("#", "api/archives"), b"{}", {"content-type": "application/json"})
+    with urlopen(request) as response:
+        return json.load(response)["count"] == 1
+
+
 @pytest.fixture(scope="module")
 def store(tmp_path_factory):
     """Start a member at which every request is slow, and which has an archive."""
@@ -37,6 +46,7 @@ def store(tmp_path_factory):
         keys = {b"/app/a": 0, b"/app/own": OWN, b"/app/shared": SHARED, b"/other/secret": SHARED, b"secret": FOREIGN}
         for key, lease in {**keys, b"zebra": 0}.items():
             started.put(key, b"v", lease)
+        wait_for(lambda: knows_its_archive(started), 60, "the archive's writer runs")
         auth = started.client.auth
         for name, permissions in ROLES.items():
             auth.UserAdd(pb.AuthUserAddRequest(name=name, password=name))
