@@ -7,6 +7,7 @@ import pytest
 from actcd.core.sizes import human_size
 from tests.console.browsing import PHONE, button, expect, expect_no_overflow, visiting, wait_for_responses
 from tests.console.stores import store_in
+from tests.e2e.harness import wait_for
 
 pytestmark = pytest.mark.console
 
@@ -47,3 +48,15 @@ def test_a_table_that_updates_itself_stays_open(browser, tmp_path):
             wait_for_responses(page, "overview")
             expect(rows.nth(29)).to_be_visible()
             assert "iB" not in page.locator("main").text_content()
+
+
+def test_a_key_that_the_member_cuts_within_a_character_is_text(browser, tmp_path):
+    key, shown = "鍵".encode() * 400, "鍵" * 341 + "…"
+    with store_in(tmp_path) as store:
+        store.put(key, b"value")
+        with visiting(browser, store.url("space")) as page:
+            page.get_by_role("link", name=shown).click()
+            page.locator(".list a").click()
+            expect(page.locator(".value pre")).to_have_text("value")
+            page.goto(store.url("load"))
+            wait_for(lambda: store.put(key) and page.get_by_role("cell", name=shown).count(), 60, "the written key")

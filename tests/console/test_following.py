@@ -131,3 +131,19 @@ def test_a_hidden_tab_comes_back_with_the_missed_changes_and_its_open_history(st
         expect(page.locator(".events li")).to_have_count(count)
     expect_state(page, "old", ["a", "b", "c", "deleted"])
     expect(page.locator("ins")).to_have_text("+ old\n")
+
+
+LONG_VALUES = {
+    "japanese": ("日本語".encode() * 100, "· " + "日本語" * 40 + "…"),
+    "emoji": (("a" + "🍵" * 200).encode(), "· a" + "🍵" * 99 + "…"),
+    "mixed": (("a" * 119 + "🍵🍵").encode(), "a🍵…"),
+    "not-cut": (b"a" * 399 + b"\xe6", "000000 61 61"),
+}
+
+
+@pytest.mark.parametrize("kind", LONG_VALUES)
+def test_a_long_text_is_cut_between_characters(store, page, kind):
+    value, shown = LONG_VALUES[kind]
+    follow(page)
+    store.put(b"long", value)
+    expect(page.locator(".events li")).to_contain_text(shown)

@@ -93,6 +93,10 @@ CHANGES = {
     "line-ending": (b"a\nb", b"a\r\nb", "+ a\\x0d"),
     "far-byte": (bytes(100_000), bytes(99_999) + b"\x07", "00 00 07"),
     "far-character": (b"x" * 50_000 + b"old" + b"y" * 50_000, b"x" * 50_000 + b"new" + b"y" * 50_000, "xnewy"),
+    "far-emoji": (
+        *(("🍵" * 99 + word + "🍵" * 99).encode() for word in ("-a-", "-b-")),
+        f"…{'🍵' * 79}-b-{'🍵' * 79}…",
+    ),
     "far-in-json": (json.dumps([*range(5000), 1]).encode(), json.dumps([*range(5000), 2]).encode(), "+   2"),
     "hidden-field": (kubernetes(b"a"), kubernetes(b"b"), "01 62"),
     "broken-object": (b"k8s\0\x12\x01\xff", b"k8s\0\x12\x01\xfe", "01 fe"),

@@ -136,6 +136,7 @@ class Pages:
                             "type": "DELETE" if event.type == event.DELETE else "PUT",
                             "key": b64encode(event.kv.key).decode(),
                             "value": b64encode(event.kv.value[:VALUE_BYTES_MAX]).decode(),
+                            "is_cut": len(event.kv.value) > VALUE_BYTES_MAX,
                             "revision": str(event.kv.mod_revision),
                             "is_new": event.kv.version == 1,
                         }

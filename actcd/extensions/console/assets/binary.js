@@ -9,11 +9,11 @@ export function after(prefix) {
 export const fromText = (text) => Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join("");
 export const toBytes = (binary) => Uint8Array.from(binary, (character) => character.charCodeAt(0));
 
-/** Decodes UTF-8; returns null if binary is not readable text. */
-export function toText(binary) {
+/** Decodes UTF-8; returns null if binary is not readable text. If it isCut, an incomplete last character is left out. */
+export function toText(binary, isCut = false) {
   if (/[\0-\x08\x0e-\x1f\x7f]/.test(binary)) return null;
   try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(toBytes(binary));
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(toBytes(binary), { stream: isCut });
   } catch {
     return null;
   }
@@ -36,10 +36,14 @@ export function visible(text) {
 }
 
 /** A key as text, with escapes for everything that cannot be read or seen. */
-export function name(binary) {
-  const text = toText(binary);
+export function name(binary, isCut = false) {
+  const text = toText(binary, isCut);
   return text === null ? binary.replace(/[^!-[\]-~]/g, (character) => `\\x${hex(character)}`) : visible(text);
 }
+
+/** NAME_BYTES_MAX of core/usage/disk_usage.py: the member cuts the keys in its reports of space and load there. */
+export const isCutKey = (binary) => binary.length === 1024;
+export const reportedName = (binary) => (isCutKey(binary) ? `${name(binary, true)}…` : name(binary));
 
 /** The bytes of a text with the escapes that name writes. */
 export const fromName = (text) => fromText(text).replace(/\\\\|\\x([\da-f]{2})|\\u\{((?:10|[\da-f])?[\da-f]{1,4})\}/g,

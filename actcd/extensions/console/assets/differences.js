@@ -57,8 +57,8 @@ function shortened(texts) {
     const end = text.length - tail;
     const before = text.slice(0, head).split("\n");
     const behind = text.slice(end).split("\n");
-    if (before.at(-1).length > 2 * CONTEXT) before.push(`…${before.pop().slice(-CONTEXT)}`);
-    if (behind[0].length > 2 * CONTEXT) behind[0] = `${behind[0].slice(0, CONTEXT)}…`;
+    if (before.at(-1).length > 2 * CONTEXT) before.push(`…${[...before.pop()].slice(-CONTEXT).join("")}`);
+    if (behind[0].length > 2 * CONTEXT) behind[0] = `${[...behind[0]].slice(0, CONTEXT).join("")}…`;
     return before.join("\n") + text.slice(head, end) + behind.join("\n");
   });
 }

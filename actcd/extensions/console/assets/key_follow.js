@@ -12,10 +12,10 @@ const CHARACTERS = 120;
 
 const isFinal = ({ status }) => status >= 400 && status < 500 && status !== 429;
 
-function eventRow(prefix, { type, key, value, revision }) {
-  const { text } = recognize(atob(value));
+function eventRow(prefix, { type, key, value, is_cut: isCut, revision }) {
+  const characters = [...recognize(atob(value), isCut).text];
   return h("li", {}, h("b", {}, type), " ", h("a", { href: keysAddress(prefix, atob(key)) }, name(atob(key))), " ",
-    h("span", { class: "quiet" }, `revision ${revision} · ${text.slice(0, CHARACTERS)}${text.length > CHARACTERS ? "…" : ""}`));
+    h("span", { class: "quiet" }, `revision ${revision} · ${characters.slice(0, CHARACTERS).join("")}${isCut || characters.length > CHARACTERS ? "…" : ""}`));
 }
 
 function gapRow(from, next) {

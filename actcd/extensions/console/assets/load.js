@@ -1,6 +1,6 @@
 // The load of this member by user, address, method and prefix; written keys, watchers and limits.
 
-import { name, visible } from "./binary.js";
+import { reportedName, visible } from "./binary.js";
 import { bytes, count, h, seconds, shortTables, whole } from "./dom.js";
 import { update } from "./update.js";
 
@@ -18,7 +18,7 @@ function draw({ duration_s: duration, rows = [], watchers = [], limits = [] }, o
   const section = (headings, rows) => rows.length > 0 && table(headings, rows, { class: "figures" });
   const rate = (value = 0) => Number(value) / duration;
   const all = rows.map((row) => ({
-    table: row.table, name: name(atob(row.name ?? "")), user: visible(row.user ?? ""),
+    table: row.table, name: reportedName(atob(row.name ?? "")), user: visible(row.user ?? ""),
     requests: rate(row.requests), time: rate(row.time_s), processor: rate(row.processor_s), received: rate(row.received_bytes), sent: rate(row.sent_bytes),
   })).sort((one, other) => order(other) - order(one) || other.requests - one.requests);
   const of = (wanted) => all.filter((row) => row.table === wanted);
@@ -34,7 +34,7 @@ function draw({ duration_s: duration, rows = [], watchers = [], limits = [] }, o
     load,
     section(["Written key", "Writes/s", "In/s"], of("written_keys").map((row) => [row.name, count(row.requests), bytes(row.received)])),
     section(["Watch stream", "Watchers", "Backlog", "Unsent"], watchers.map((each) => [
-      [each.connection ?? "", " ", quiet(`${visible(each.user ?? "")} ${name(atob(each.key ?? ""))}`)],
+      [each.connection ?? "", " ", quiet(`${visible(each.user ?? "")} ${reportedName(atob(each.key ?? ""))}`)],
       whole(each.watchers), `${whole(each.backlog_revisions ?? 0)} rev.`, bytes(each.unsent_bytes ?? 0),
     ])),
     section(["Limit", "Delayed/s", "Refused/s", "Used"], limits.toSorted(byPressure).map((limit) => [

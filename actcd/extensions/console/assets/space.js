@@ -1,7 +1,7 @@
 // The space of the store by prefix, as a tree map. A click enters a prefix.
 
 import { keysAddress } from "./addresses.js";
-import { after, fromText, name, quote, unquote } from "./binary.js";
+import { after, fromText, isCutKey, name, quote, reportedName, unquote } from "./binary.js";
 import { bytes, counted, fill, h, shortTables, whole } from "./dom.js";
 import { ofPrefix } from "./permissions.js";
 import { tiles } from "./treemap.js";
@@ -94,7 +94,8 @@ export default {
         ]), { class: "figures" }), response.prefixes?.length === PREFIXES && h("p", { class: "quiet" },
           `Only the ${whole(PREFIXES)} largest prefixes of two levels are counted separately. The rest is in “other keys”.`)),
         table(["Largest keys", "Live", "History"], (response.keys ?? []).map(entry).map((each) => [
-          h("a", { href: keysAddress("", each.key) }, name(each.key)), each.keys ? bytes(each.live) : "deleted", bytes(each.history),
+          h("a", { href: isCutKey(each.key) ? keysAddress(each.key) : keysAddress("", each.key) }, reportedName(each.key)),
+          each.keys ? bytes(each.live) : "deleted", bytes(each.history),
         ]), { class: "figures" }));
     }
 

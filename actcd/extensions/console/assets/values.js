@@ -87,14 +87,14 @@ function kubernetes(binary) {
   return [`apiVersion: ${type.get(1)}`, `kind: ${type.get(2)}`, ...outline(unknown.get(2) ?? "", OBJECT, 0)].join("\n");
 }
 
-/** The kind of a value, and its formatted text: {kind, text}. */
-export function recognize(binary) {
+/** The kind of a value, and its formatted text: {kind, text}. isCut: binary is only its start. */
+export function recognize(binary, isCut = false) {
   if (binary.startsWith("k8s\0") && fields(binary.slice(4))) {
     try {
       return { kind: "Kubernetes object", text: kubernetes(binary) };
     } catch { /* bytes that begin like such an object */ }
   }
-  const text = toText(binary);
+  const text = toText(binary, isCut);
   if (text === null) return { kind: "bytes", text: dump(binary) };
   if (/^\s*[{[]/.test(text)) {
     try {
