@@ -9,6 +9,7 @@ export class Refusal extends Error {
 
 export const UNREACHABLE = 0;
 export const LOGGED_OUT = 401;
+export const COMPACTED = 410;
 
 /** Send a request to /console/api/NAME. Throws Refusal, with the status UNREACHABLE if there is no response. */
 export async function ask(name, question = {}, signal = undefined) {

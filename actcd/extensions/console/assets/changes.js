@@ -1,6 +1,6 @@
 // Changes. Each is described in a dialog, and made after a confirmation. Its request outlasts the page.
 
-import { ask, Refusal } from "./api.js";
+import { ask, COMPACTED, Refusal } from "./api.js";
 import { fromText, name, toText } from "./binary.js";
 import { confirm } from "./dialog.js";
 import { counted, h } from "./dom.js";
@@ -90,12 +90,23 @@ export const changing = {
       verb: `Make ${member.name} leader`, act: async () => { await ask("Maintenance/MoveLeader", { targetID: member.id }); } });
   },
 
-  compact(page, revision) {
-    const to = revisionField({ id: "to", required: true, value: revision });
-    confirm(page, { title: "Compact history?", verb: "Compact",
-      body: [paragraph("Values that were overwritten or deleted before this revision are removed permanently. Watchers that have not reached it yet are cancelled."),
-        field("Revision", to)],
-      act: async () => { await ask("KV/Compact", { revision: entered(to) }); } });
+  /** Compacts at the current revision by default, and ends when the space is free, so that an alarm can be disarmed next. */
+  compact(page) {
+    const to = revisionField({ id: "to", required: true });
+    confirm(page, {
+      title: "Compact history?",
+      verb: "Compact",
+      async describe() {
+        to.value ||= (await ask("KV/Range", { key: btoa("\0"), count_only: true })).header.revision;
+        return { body: [
+          paragraph("Values that were overwritten or deleted before this revision are removed permanently. Watchers that have not reached it yet are cancelled."),
+          field("Revision", to)] };
+      },
+      act: () => ask("KV/Compact", { revision: entered(to), physical: true }).then(() => "Done.", (error) => {
+        if (error.status !== COMPACTED) throw error;
+        return "The history before this revision was compacted already.";
+      }),
+    });
   },
 
   defragment(page, member) {

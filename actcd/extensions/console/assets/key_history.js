@@ -1,12 +1,12 @@
 // The versions of a key that the store still has, as differences.
 
 import { keysAddress } from "./addresses.js";
+import { COMPACTED } from "./api.js";
 import { difference } from "./differences.js";
 import { h } from "./dom.js";
 import { read } from "./key_rows.js";
 
 const VERSIONS = 10;
-const COMPACTED = 410;
 
 /** A section with a button that shows the changes up to kv, newest first and VERSIONS at a time. */
 export function history(page, scope, kv) {

@@ -91,9 +91,8 @@ export default {
       charts.map(({ element }) => element)), h("section", {}, h("h2", {}, "Members"), members, tools), archives, slow);
 
     let points = [];
-    let revision = "";
     if (page.may.maintain) {
-      tools.append(h("button", { onclick: () => changing.compact(page, revision) }, "Compact history"),
+      tools.append(h("button", { onclick: () => changing.compact(page) }, "Compact history"),
         h("button", { onclick: () => changing.defragment(page, page.session.member) }, `Defragment ${page.session.member}`));
     }
     page.every(2000, "overview", () => ({ since: points.at(-1)?.[0] ?? 0 }), (answer) => {
@@ -103,7 +102,6 @@ export default {
       points = [...points.filter((point) => point[0] < first), ...answer.points].filter((point) => point[0] > now - 600);
       for (const each of charts) each.draw(points, now);
       update(title, headline(answer));
-      revision = answer.revision;
       // Only the leader can transfer the leadership, and only to a reachable follower.
       const own = answer.members.find((member) => member.id === answer.member_id);
       const leader = answer.members.find((member) => member.role === "leader");
@@ -121,8 +119,9 @@ export default {
           new Date(each.ended_s * 1000).toLocaleTimeString(), each.method.split(".").at(-1), seconds(each.took_s), each.waited_for || "unknown", each.peer]))
         : h("p", { class: "quiet" }, "None recently.")]);
       update(notices, ...answer.notices.map((notice) => h("article", { class: notice.is_severe ? "notice" : "notice warning" },
-        h("h2", {}, notice.title), h("p", {}, notice.text), page.may.maintain && notice.alarm
-          && h("button", { onclick: () => changing.disarm(page, notice.alarm, notice.title) }, "Disarm"))));
+        h("h2", {}, notice.title), h("p", {}, notice.text),
+        notice.alarm?.alarm === "NOSPACE" && h("p", {}, h("a", { href: "#space" }, "Space"), " shows what fills the store."),
+        page.may.maintain && notice.alarm && h("button", { onclick: () => changing.disarm(page, notice.alarm, notice.title) }, "Disarm"))));
     });
   },
 };

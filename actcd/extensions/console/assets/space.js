@@ -67,6 +67,12 @@ function quotaOf({ size_bytes: size, quota_bytes: quota }) {
     h("meter", { max: quota, value: size, high: 0.75 * quota, optimum: 0, "aria-hidden": "true" })];
 }
 
+/** Explains the part of the store's size that is not below prefix, or that the count leaves out. */
+function restOf(size, prefix) {
+  return `The other ${bytes(size)} of the store are ${prefix ? "the keys outside this prefix, " : ""}about 25 bytes for each version of a key, `
+    + "leases, users, roles and members, and any history that a compaction is still removing.";
+}
+
 export default {
   title: "Space",
 
@@ -75,22 +81,25 @@ export default {
     const quota = h("p", { class: "quota" });
     const table = shortTables(ROWS);
     const summary = h("p", { class: "quiet" }, "Counting…");
+    const rest = h("p", { class: "quiet rest" });
     const map = h("div", { class: "map", hidden: true });
     const tables = h("div", { class: "pair" });
-    main.append(h("h1", {}, trail(prefix)), quota, summary, map, tables);
+    main.append(h("h1", {}, trail(prefix)), quota, summary, rest, map, tables);
     let root = null;
     const resized = new ResizeObserver(() => root && fill(map, draw(root, 0, 0, map.clientWidth, map.clientHeight)));
     resized.observe(map);
 
-    function show(response) {
+    function show(response, storeSize) {
       root = tree(response);
       map.hidden = !root.size;
+      fill(rest, storeSize > root.size && restOf(storeSize - root.size, prefix));
       if (!root.size) return fill(summary, "There are no keys.");
-      fill(summary, `${counted(root.keys, "key")} `, h("span", { class: "swatch" }), `${bytes(root.live)} live `,
+      fill(summary, h("a", { href: keysAddress(prefix) }, counted(root.keys, "key")), " ", h("span", { class: "swatch" }), `${bytes(root.live)} live `,
         h("span", { class: "swatch history" }), `${bytes(root.history)} of history, which a compaction removes`);
       fill(tables,
         h("div", {}, table(["Prefix", "Keys", "Live", "History"], root.below.map((each) => [
-          each.key === null ? label(each, root) : h("a", { href: link(each.key) }, name(each.key)), whole(each.keys), bytes(each.live), bytes(each.history),
+          each.key === null ? label(each, root) : h("a", { href: link(each.key) }, name(each.key)),
+          h("a", { href: keysAddress(each.key ?? prefix) }, whole(each.keys)), bytes(each.live), bytes(each.history),
         ]), { class: "figures" }), response.prefixes?.length === PREFIXES && h("p", { class: "quiet" },
           `Only the ${whole(PREFIXES)} largest prefixes of two levels are counted separately. The rest is in “other keys”.`)),
         table(["Largest keys", "Live", "History"], (response.keys ?? []).map(entry).map((each) => [
@@ -111,12 +120,13 @@ export default {
       fill(tables, h("form", { class: "tools", onsubmit: enter }, input, h("button", {}, "Count")));
     }
 
-    page.attempt(async () => fill(quota, quotaOf(await page.ask("quota"))));
+    const store = page.ask("quota");
+    page.attempt(async () => fill(quota, quotaOf(await store)));
     page.signal.addEventListener("abort", () => resized.disconnect());
     if (!page.may.read(ofPrefix(prefix))) return denied();
     page.attempt(async () => {
       try {
-        show(await page.ask("space", { prefix: btoa(prefix), depth: 2, prefixes_max: PREFIXES, keys_max: KEYS }));
+        show(await page.ask("space", { prefix: btoa(prefix), depth: 2, prefixes_max: PREFIXES, keys_max: KEYS }), (await store).size_bytes);
       } catch (error) {
         fill(summary);
         throw error;
