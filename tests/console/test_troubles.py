@@ -69,7 +69,7 @@ def test_a_follower_links_to_the_console_that_can_move_the_leader(browser, tmp_p
     with cluster_of(2, tmp_path, {**extension(changes=True), **patient}) as cluster:
         leader, (follower,) = cluster.leader(), cluster.followers()
         with visiting(browser, f"http://{follower.endpoint}/console") as page:
-            command = f"actcd move-leader {cluster.member_id(follower):x} --endpoints http://{leader.endpoint}"
+            command = f"actcd move-leader {cluster.member_id(follower):x} --endpoints=http://{leader.endpoint}"
             expect(page.locator(".way code")).to_have_text(command)
             page.get_by_role("link", name=f"the console of {leader.name}").click()
             button(page, "Make leader").click()

@@ -241,6 +241,7 @@ class ConsoleActor(ExtensionActor):
             "user": visitor.caller.identity.user,
             # A certificate or a proxy's token would identify the next request again.
             "can_log_out": visitor.asked.rules.enabled and visitor.asked.identity == ANONYMOUS,
+            "certificate_name": visitor.asked.request.common_name,
             "auth": visitor.asked.rules.enabled,
             "changes": self._changes,
             "is_root": visitor.is_root,

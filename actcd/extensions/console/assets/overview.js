@@ -2,6 +2,7 @@
 
 import { chart } from "./chart.js";
 import { changing } from "./changes.js";
+import { command } from "./command.js";
 import { bytes, count, counted, h, seconds, shortTables, table } from "./dom.js";
 import { memberId } from "./ids.js";
 import { update } from "./update.js";
@@ -61,12 +62,13 @@ function health({ role, seat }) {
 }
 
 /** For a follower's console: only the leader can transfer the leadership. */
-function wayToLeader(leader, own) {
+function wayToLeader(leader, own, session) {
   const url = leader.urls.find((each) => each.startsWith(`${location.protocol}//`)) ?? leader.urls.find((each) => /^https?:\/\//.test(each));
+  const isFollower = own?.role === "follower";
   return h("p", { class: "quiet way" }, "Only the leader can hand over its role. ",
     url ? ["Open ", h("a", { href: `${url.replace(/\/$/, "")}/console/` }, `the console of ${leader.name}`), ", or run "] : "Run ",
-    h("code", {}, `actcd move-leader ${own?.role === "follower" ? memberId(own.id) : "MEMBER_ID"} --endpoints ${url ?? leader.urls[0] ?? "URL"}`),
-    own?.role === "follower" && ` to make ${own.name} the leader`, ".");
+    h("code", {}, command(["move-leader", isFollower ? memberId(own.id) : "MEMBER_ID"], url ?? leader.urls[0] ?? "URL", session)),
+    url?.startsWith("https:") && " in the folder of your certificate files", isFollower && ` to make ${own.name} the leader`, ".");
 }
 
 export default {
@@ -112,7 +114,7 @@ export default {
         ...row(member),
         ...(answer.list ? [health(member)] : []),
         ...(offers ? [member.role === "follower" ? h("button", { onclick: () => changing.lead(page, member) }, "Make leader") : ""] : []),
-      ])), mayMove && !offers && wayToLeader(leader, own));
+      ])), mayMove && !offers && wayToLeader(leader, own, page.session));
       update(archives, ...(answer.archives.length ? [h("h2", {}, "Archive"), table(["Place", "State", "Missing"], answer.archives.map(archiveRow))] : []));
       update(slow, page.session.is_root && [h("h2", {}, "Slow requests"), answer.slow.length
         ? slowTable(["Ended", "Request", "Took", "Waited for", "Client"], answer.slow.map((each) => [
