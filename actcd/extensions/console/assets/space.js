@@ -69,8 +69,8 @@ function quotaOf({ size_bytes: size, quota_bytes: quota }) {
 
 /** Explains the part of the store's size that is not below prefix, or that the count leaves out. */
 function restOf(size, prefix) {
-  return `The other ${bytes(size)} of the store are ${prefix ? "the keys outside this prefix, " : ""}about 25 bytes for each version of a key, `
-    + "leases, users, roles and members, and any history that a compaction is still removing.";
+  return `The other ${bytes(size)} of the store are ${prefix ? "the keys outside this prefix, and " : ""}overhead: about 25 bytes for each version of a key. `
+    + "Leases, users, roles and members also count there, and so does history while its compaction runs.";
 }
 
 export default {
