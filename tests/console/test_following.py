@@ -89,6 +89,22 @@ def test_the_page_is_read_again_after_a_restore(browser, tmp_path, flags, gap):
             expect(page.locator(".outdated")).to_contain_text("The key was changed")
 
 
+def test_a_quiet_prefix_that_is_followed_for_long_has_no_gap(browser, store):
+    """The request ends at its time limit, and the next one begins after the changes of other keys."""
+    with visiting(browser, store.url("keys/quiet%2f//")) as page:
+        held = []
+        page.route(
+            "**/tail", lambda it: it.continue_() if it.request.post_data_json["revision"] == "0" else held.append(it)
+        )
+        follow(page)
+        revision = change(store)
+        while not held:
+            page.wait_for_timeout(10)
+        with page.expect_request("**/tail", timeout=60_000) as later:
+            held[0].continue_()
+        assert later.value.post_data_json["revision"] == str(revision + 1)
+
+
 def test_a_change_that_overtakes_the_read_of_its_key_marks_the_value(store, page):
     follow(page)
     held = []

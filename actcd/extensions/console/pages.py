@@ -10,7 +10,6 @@ from pathlib import Path
 from threading import Thread
 from typing import TYPE_CHECKING, Final, cast
 
-from actcd.core.watch_position import WatchPosition
 from actcd.extension import (
     Actors,
     StreamEnded,
@@ -24,14 +23,19 @@ from actcd.proto import rpc_pb2 as pb
 from actcd.proto.paths import PATHS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from actcd.extension import NodeApi
     from actcd.extensions.console.overview import Overview
     from actcd.extensions.console.pending import Answer, Question
+    from actcd.proto.kv_pb2 import Event
 
 TAIL_S: Final = 20.0
 """How long a request for changes waits for one."""
+
+PROGRESS_REQUEST: Final = pb.WatchRequest(progress_request=pb.WatchProgressRequest()).SerializeToString()
+PROGRESS_S: Final = 2.0
+"""How long a request waits for the response to that.  There is none if the watch is behind, or nothing has changed."""
 
 ARCHIVE_TOKENS: Final = (-1, -2)
 """One for each concurrent read of the archive.  The node's tokens are positive."""
@@ -103,52 +107,57 @@ class Pages:
     async def tail(self, visitor: Visitor, question: Question) -> Answer:
         """Return the changes in a range from *revision* on, and the revision for the next request.
 
-        If there are none, wait for one, for at most TAIL_S.  That change is left to the next request, because the
+        If there are none, wait for one, for about TAIL_S.  That change is left to the next request, because the
         session may have ended during the wait.
         For 0, return the next revision at once, so that the page can repeat a failed request without a gap.
         """
         start_revision = whole(question, "revision")
-        position = WatchPosition(start_revision)
+        key, range_end = binary(question, "key"), binary(question, "range_end")
         token = self._pending.ask(
-            lambda: self._node.watch(
-                binary(question, "key"),
-                binary(question, "range_end"),
-                start_revision=position.next_revision,
-                caller=visitor.caller,
-            )
+            lambda: self._node.watch(key, range_end, start_revision=start_revision, caller=visitor.caller)
         )
         self._node.later(TAIL_S, Timeout(token))
-        asked_revision = 0  # the store's revision at the time of the request
+        answer = await self._first_changes(token, start_revision)
+        self._node.close(token)
+        return answer
+
+    async def _first_changes(self, token: int, start_revision: int) -> Answer:
+        """Return the answer of `tail` from the watch *token*.  Raises Denied if that has ended."""
+        asked_revision, is_late = 0, False
         while True:
             match await reply_to(token):
-                case WatchUpdate(response=response) if response.created and start_revision:
+                case WatchUpdate(response=response) if response.created:
                     asked_revision = response.header.revision
-                    if start_revision > asked_revision + 1:  # a restore has set the revision back
-                        self._node.close(token)
-                        return {"events": [], "revision": str(asked_revision + 1), "has_gap": True}
-                case WatchUpdate(response=response) if response.events or not start_revision:
-                    self._node.close(token)
-                    if response.events and (first_revision := response.events[0].kv.mod_revision) > asked_revision:
-                        return {"events": [], "revision": str(first_revision)}
-                    position.take(response)
-                    events = [
-                        {
-                            "type": "DELETE" if event.type == event.DELETE else "PUT",
-                            "key": b64encode(event.kv.key).decode(),
-                            "value": b64encode(event.kv.value[:VALUE_BYTES_MAX]).decode(),
-                            "is_cut": len(event.kv.value) > VALUE_BYTES_MAX,
-                            "revision": str(event.kv.mod_revision),
-                            "is_new": event.kv.version == 1,
-                        }
-                        for event in response.events
-                    ]
-                    return {"events": events, "revision": str(position.next_revision)}
+                    if not 0 < start_revision <= asked_revision + 1:  # a restore can set the revision back
+                        return _changes(asked_revision + 1, has_gap=start_revision > 0)
+                case WatchUpdate(response=response) if response.events:
+                    if (first_revision := response.events[0].kv.mod_revision) > asked_revision:
+                        return _changes(first_revision)
+                    return _changes(response.events[-1].kv.mod_revision + 1, response.events)
                 case WatchUpdate(response=response):
-                    position.take(response)
+                    return _changes(response.header.revision + 1)
                 case StreamEnded(status=status, compact_revision=compacted):
                     if compacted:
-                        return {"events": [], "revision": str(compacted), "has_gap": True}
+                        return _changes(compacted, has_gap=True)
                     raise refusal(status)
+                case _ if not is_late:  # without its progress, a quiet range would fall behind each compaction
+                    is_late = True
+                    self._node.send(token, PROGRESS_REQUEST)
+                    self._node.later(PROGRESS_S, Timeout(token))
                 case _:
-                    self._node.close(token)
-                    return {"events": [], "revision": str(position.next_revision)}
+                    return _changes(start_revision)
+
+
+def _changes(next_revision: int, events: Iterable[Event] = (), *, has_gap: bool = False) -> Answer:
+    listed = [
+        {
+            "type": "DELETE" if event.type == event.DELETE else "PUT",
+            "key": b64encode(event.kv.key).decode(),
+            "value": b64encode(event.kv.value[:VALUE_BYTES_MAX]).decode(),
+            "is_cut": len(event.kv.value) > VALUE_BYTES_MAX,
+            "revision": str(event.kv.mod_revision),
+            "is_new": event.kv.version == 1,
+        }
+        for event in events
+    ]
+    return {"events": listed, "revision": str(next_revision), "has_gap": has_gap}
