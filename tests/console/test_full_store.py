@@ -42,7 +42,9 @@ def test_the_alarm_leads_to_the_keys_and_writes_work_again(browser, store):
         confirm(page, "Delete this prefix", "Delete")
         page.get_by_role("link", name="Overview").click()
         for outcome in ("Done.", "was compacted already."):
-            confirm(page, "Compact history", "Compact")
+            with page.expect_request("**/KV/Compact") as sent:
+                confirm(page, "Compact history", "Compact")
+            assert sent.value.post_data_json["physical"]  # a larger store would still be full otherwise
             expect(page.locator("#outcomes")).to_contain_text(outcome)
             assert store.client.maintenance.Status(pb.StatusRequest()).dbSize < 60_000
         confirm(page, "Disarm", "Disarm")

@@ -595,6 +595,8 @@ def test_a_selection_survives_a_refresh(server, open_page, name, part):
         _stream = watch(client, ended)
         page.locator(part, has_text="orders/" if name == "load" else None).first.select_text()
         selected = page.evaluate("getSelection().toString()")
+        while name == "load" and not page.get_by_text("Written key").count():  # a new table before the selection
+            client.kv.Put(pb.PutRequest(key=b"told"))
         wait_for_responses(page, name)
         ended.set()
         assert page.evaluate("getSelection().toString()") == selected != ""

@@ -2,9 +2,9 @@
 
 import { h } from "./dom.js";
 
-/** Identifies a node among its siblings: a row by its first cell, a link by its target, a button by its text. */
+/** Identifies a node among its siblings: a row or table by its first cell, a link by its target, a button by its text. */
 function identity(node) {
-  const mark = node.cells?.[0]?.textContent ?? node.href ?? (node.localName === "button" ? node.textContent : "");
+  const mark = (node.cells?.[0] ?? node.querySelector?.("th"))?.textContent ?? node.href ?? (node.localName === "button" ? node.textContent : "");
   return `${node.nodeName} ${mark}`;
 }
 
