@@ -56,7 +56,7 @@ class MissingKey(ArchiveError):
 
 
 class MissingPackages(ArchiveError):
-    """The packages of the extra ``archive`` are not installed."""
+    """The packages of the extra ``archive`` are not installed, or Python was built without zstd."""
 
 
 class DamagedSegment(Unreadable):

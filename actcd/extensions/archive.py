@@ -26,6 +26,7 @@ from actcd.actors.extensions.option_files import options_working_dir
 from actcd.archive.buckets.places import read_place
 from actcd.archive.errors import ArchiveError
 from actcd.archive.format.encryption import Recipients
+from actcd.archive.format.layout import codecs
 from actcd.archive.timelines.retention import Policy
 from actcd.archive.writing.messages import Answer, Call, Close, Ended, Failed, Log, Open, Start
 from actcd.archive.writing.options import BASE_EVERY_S, EVERY_S, Options, Status
@@ -106,7 +107,7 @@ class ArchiveOptions:
         return Policy(self.keep_days, self.keep_hourly_days, self.keep_daily_days, self.keep_weekly_days)
 
     def __post_init__(self) -> None:
-        """Check the values.  Raises ValueError."""
+        """Check the values, and that this Python can write an archive.  Raises ValueError."""
         if not self.to:
             raise ValueError("the option to must not be empty")
         try:
@@ -129,6 +130,10 @@ class ArchiveOptions:
                 raise ValueError(f"encrypt-to: {error}") from error
         elif not isinstance(self.encrypt_to, _NotGiven):
             raise ValueError("encrypt-to has no key, so nothing would be encrypted; give it one, or remove it")
+        try:
+            codecs()
+        except ArchiveError as error:
+            raise ValueError(str(error)) from error
 
 
 @final

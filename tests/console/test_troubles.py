@@ -77,8 +77,8 @@ def test_a_follower_links_to_the_console_that_can_move_the_leader(browser, tmp_p
             expect(page.get_by_role("link", name=f"the console of {follower.name}")).to_be_visible()
 
 
-def with_archive(folder, to, **environment):
-    archive = {"actor": "actcd.extensions.archive:ArchiveActor", "options": {"to": str(to)}}
+def with_archive(folder, to, options=(), **environment):
+    archive = {"actor": "actcd.extensions.archive:ArchiveActor", "options": {"to": str(to), **dict(options)}}
     return Server(actcd(), folder, {"extensions": [{"actor": CONSOLE}, archive]}, environment=environment)
 
 
@@ -90,8 +90,8 @@ def expect_an_unwritten_archive(page, error):
 
 
 def test_an_archive_without_its_extra_is_a_problem_with_a_remedy(browser, tmp_path):
-    (tmp_path / "zstandard.py").write_text("raise ImportError")
-    member = with_archive(tmp_path / "member", tmp_path / "archive", PYTHONPATH=str(tmp_path))
+    (tmp_path / "obstore.py").write_text("raise ImportError")
+    member = with_archive(tmp_path / "member", "s3://backups/etcd", {"start-anew": True}, PYTHONPATH=str(tmp_path))
     with running(member), visiting(browser, f"http://{member.endpoint}/console") as page:
         expect_an_unwritten_archive(page, "pip install 'actcd[archive]'")
 

@@ -260,6 +260,18 @@ def test_check_config_finds_what_prevents_a_start_or_is_misread(tmp_path, line, 
     assert checked(tmp_path / "actcd.yaml", "--strict").exit_code == 1
 
 
+def test_check_config_refuses_an_archive_on_a_python_without_zstd(tmp_path, monkeypatch):
+    text = "name: a\ndata-dir: HERE\n"
+    archive = "extensions: [{actor: 'actcd.extensions.archive:ArchiveActor', options: {to: HERE-archive}}]"
+    assert check(tmp_path, text + archive)[0] == 0
+    monkeypatch.delattr("compression.zstd")
+    monkeypatch.setitem(sys.modules, "compression.zstd", None)
+    code, (line,) = check(tmp_path, text + archive)
+    assert code == 1
+    assert "compression.zstd, which this Python lacks" in line
+    assert check(tmp_path, text)[0] == 0
+
+
 def test_a_listed_member_without_data_may_learn_from_its_cluster_that_authentication_is_on(tmp_path):
     text = "name: a\ndata-dir: HERE\ninitial-root-password-file:\nmembers: a=http://a:1,b=http://b:1,c=http://c:1"
     assert check(tmp_path, text)[0] == 0
