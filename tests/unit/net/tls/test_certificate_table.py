@@ -14,6 +14,7 @@ import structlog
 
 from actcd.client import tls
 from actcd.net.tls.context import ClientTls, ServerTls, TlsFiles
+from actcd.net.tls.internals import openssl
 from tests.support.certificates import ANY, CLIENT, FOR_ANY, ROOT, ROWS, SERVER, Made, Row, Spec, make, showing
 from tests.support.pki import Authority
 
@@ -23,6 +24,13 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.long
 
 LOG = structlog.get_logger()
+
+needs_openssl = pytest.mark.skipif(openssl() is None, reason="this Python hides OpenSSL's functions")
+WITHOUT_PURPOSES = ("all for any use", "three for any use", "for any use, authority sent", "encipherment below any use")
+"""Valid chains that OpenSSL accepts only after `ignore_purposes`. Invalid ones must be refused on any Python."""
+CASES = [
+    pytest.param(row, id=row.title, marks=[needs_openssl] if row.title in WITHOUT_PURPOSES else []) for row in ROWS
+]
 
 
 def shakes_hands(server: ssl.SSLContext, client: ssl.SSLContext, version: ssl.TLSVersion) -> bool:
@@ -68,7 +76,7 @@ def authorities(made: Made, folder: Path) -> Path:
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: row.title)
+@pytest.mark.parametrize("row", CASES)
 def test_clients(row: Row, version: ssl.TLSVersion, tmp_path: Path) -> None:
     made, own = make(row), Authority(tmp_path).issue("server")
     server = ServerTls(TlsFiles(own.pem, own.key, trusted_ca=authorities(made, tmp_path)), LOG)
@@ -76,7 +84,7 @@ def test_clients(row: Row, version: ssl.TLSVersion, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("version", [ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3])
-@pytest.mark.parametrize("row", ROWS, ids=lambda row: row.title)
+@pytest.mark.parametrize("row", CASES)
 def test_servers(row: Row, version: ssl.TLSVersion, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Members dial each other with ClientTls; programs and actcd's commands use the Python client."""
     monkeypatch.setattr("actcd.net.tls.decision.names_host", lambda *_: True)  # the rows are not for this host
@@ -86,7 +94,7 @@ def test_servers(row: Row, version: ssl.TLSVersion, tmp_path: Path, monkeypatch:
         assert shakes_hands(showing(made, tmp_path, ssl.PROTOCOL_TLS_SERVER), client, version) == row.accepted
 
 
-@pytest.mark.parametrize("name", ["localhost", "other.test"])
+@pytest.mark.parametrize("name", [pytest.param("localhost", marks=needs_openssl), "other.test"])
 def test_the_name_of_a_server_for_any_use_is_checked(name: str, tmp_path: Path) -> None:
     made = make(Row("named", True, Spec(uses=(ANY,), dns=(name,)), (FOR_ANY, ROOT)))
     client = ClientTls(TlsFiles(trusted_ca=authorities(made, tmp_path)), LOG).context()
