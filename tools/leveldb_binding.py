@@ -34,15 +34,16 @@ HOMEBREW: Final = (
 
 
 def advice() -> str:
-    """Return a sentence that says what to install before plyvel; empty if nothing is missing."""
+    """Return a line that says what to install before plyvel; empty if nothing is missing."""
     is_installed = Path(sysconfig.get_path("platlib"), "plyvel").is_dir()
     if sys.version_info[:2] <= WHEELS_MAX or is_installed or can_build():
         return ""
-    version = "{}.{}".format(*sys.version_info)
+    version, with_wheels = "{}.{}".format(*sys.version_info), "{}.{}".format(*WHEELS_MAX)
     headers = "" if Path(sysconfig.get_path("include"), "Python.h").exists() else f" python{version}-dev"
     return (
         f"On Python {version}, actcd needs a C++ compiler and LevelDB's headers: "
-        f"on Debian, run `apt install g++ libleveldb-dev{headers}`; with Homebrew, run `{HOMEBREW}`."
+        f"on Debian, run `apt install g++ libleveldb-dev{headers}`; with Homebrew, run `{HOMEBREW}`. "
+        f"Or use Python {with_wheels}, which needs neither: `uv python install {with_wheels}` installs it."
     )
 
 

@@ -7,6 +7,7 @@ import sysconfig
 
 import pytest
 
+import hatch_build
 from tools import install, leveldb_binding
 
 HEADER = "namespace leveldb { struct Comparator { virtual ~Comparator(); }; }"
@@ -28,6 +29,7 @@ def test_one_line_names_the_packages_before_anything_is_installed(folder, capsys
     (line,) = capsys.readouterr().err.splitlines()
     assert "`apt install g++ libleveldb-dev`" in line
     assert "`brew install leveldb " in line
+    assert f"use Python 3.{sys.version_info.minor - 1}, which needs neither" in line
 
 
 def test_missing_headers_of_python_are_named_too(folder):
@@ -42,6 +44,30 @@ def test_a_python_with_wheels_needs_nothing(folder, monkeypatch):
 def test_an_installed_binding_needs_nothing(folder):
     (folder / "plyvel").mkdir()
     assert leveldb_binding.advice() == ""
+
+
+@pytest.fixture
+def hook(tmp_path, monkeypatch):
+    """The hook of a plain build, on a machine that cannot build the binding."""
+    (tmp_path / "tools").mkdir()
+    (tmp_path / "tools" / "leveldb_binding.py").write_text("def advice(): return 'Install LevelDB.'")
+    monkeypatch.setenv("ACTCD_PURE", "1")
+    return hatch_build.CompileHook(str(tmp_path), {}, None, None, "", "wheel")
+
+
+def test_a_build_in_the_target_environment_ends_with_the_advice(hook, tmp_path, monkeypatch):
+    """As pip's, which has the build's packages elsewhere."""
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+    with pytest.raises(SystemExit, match="Install LevelDB"):
+        hook.dependencies()
+
+
+def test_a_build_in_its_own_environment_gives_the_advice_and_goes_on(hook, monkeypatch):
+    """As uv's, which cannot see a binding in the target environment or in uv's cache."""
+    said = []
+    monkeypatch.setattr(hatch_build, "say", said.append)
+    assert hook.dependencies() == []
+    assert said == ["Install LevelDB. Ignore this if plyvel is installed already."]
 
 
 @pytest.mark.long
