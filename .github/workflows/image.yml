@@ -22,17 +22,17 @@ jobs:
     env:
       IMAGE: actcd:${{ matrix.architecture }}
     steps:
-      - uses: actions/checkout@v6
-      - uses: actions/setup-python@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
-      - uses: actions/setup-go@v6  # for the etcd whose volume is converted
+      - uses: actions/setup-go@v7  # for the etcd whose volume is converted
         with:
           go-version: stable
       - run: docker build --file Containerfile --tag "$IMAGE" --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
       - run: make test-image DOCKER_IMAGE="$IMAGE"
       - run: docker save --output ${{ matrix.architecture }}.tar "$IMAGE"
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: image-${{ matrix.architecture }}
           path: ${{ matrix.architecture }}.tar

@@ -14,22 +14,22 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # earlier releases come from the history
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           # The last one is the default.
           python-version: |
             3.15
             3.14
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
           go-version: stable
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - name: Install the system's programs
         run: |
           sudo rm -rf /usr/local/lib/android /usr/share/dotnet  # the check needs their space
@@ -44,7 +44,7 @@ jobs:
       - if: always()
         run: make --silent release-table >> "$GITHUB_STEP_SUMMARY"
       - if: always()
-        uses: actions/upload-artifact@v5
+        uses: actions/upload-artifact@v7
         with:
           name: logs-linux
           path: |
@@ -57,17 +57,17 @@ jobs:
     env:
       PARTS: check smoke e2e upgrade
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.14"
       - run: make release-check
       - if: always()
         run: make --silent release-table >> "$GITHUB_STEP_SUMMARY"
       - if: always()
-        uses: actions/upload-artifact@v5
+        uses: actions/upload-artifact@v7
         with:
           name: logs-macos
           path: build/release-check

@@ -24,13 +24,13 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15-intel, macos-15]
     runs-on: ${{ matrix.runner }}
     steps:
-      - uses: actions/checkout@v6
-      - uses: actions/setup-python@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
-      - run: pip install cibuildwheel==4.3.5
+      - run: pip install cibuildwheel==4.4.0
       - run: cibuildwheel --output-dir wheels  # its settings are in pyproject.toml
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: dist-${{ matrix.runner }}
           path: wheels/*.whl
@@ -38,11 +38,11 @@ jobs:
   source:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v6
-      - uses: actions/setup-python@v6
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
-      - run: pip install build==1.3.0
+      - run: pip install build==1.6.1
       - run: python -m build --sdist
       - name: Check that the tag, which names the image, is the version of the packages
         if: github.event_name == 'release'
@@ -52,7 +52,7 @@ jobs:
         run: |
           tar -xf dist/*.tar.gz -C "$RUNNER_TEMP"
           python -m build --outdir dist "$RUNNER_TEMP"/actcd-*/packaging/client
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@v7
         with:
           name: dist-source
           path: dist
@@ -64,7 +64,7 @@ jobs:
     permissions:
       id-token: write  # PyPI knows this workflow as a trusted publisher of both projects
     steps:
-      - uses: actions/download-artifact@v6
+      - uses: actions/download-artifact@v8
         with:
           path: dist
           pattern: dist-*
@@ -83,7 +83,7 @@ jobs:
       TOKEN: ${{ github.token }}
       IS_PRERELEASE: ${{ github.event.release.prerelease }}
     steps:
-      - uses: actions/download-artifact@v6
+      - uses: actions/download-artifact@v8
         with:
           pattern: image-*
           merge-multiple: true
