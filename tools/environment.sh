@@ -24,6 +24,7 @@ find_python() {
     candidates | {
         advice="actcd needs Python 3.14 or 3.15${given:+, which $given is not}: brew install python@3.14,"
         advice="$advice dnf install python3.14, or uv python install 3.14"
+        advice="$advice (for a service, see docs/cluster.md#install-with-systemd)"
         without_wheels=
         while read -r python; do
             version=$(supported_version "$python")

@@ -83,7 +83,7 @@ class Reader:
         for host, member in self.members.items():
             if line.startswith("sudo systemctl enable --now"):
                 member.start_unit()
-            elif "pip install" not in line:  # this checkout's environment stands in for /opt/actcd
+            elif not re.search("python install|-m venv|pip install", line):  # this environment stands in for /opt/actcd
                 member.type(line.replace("a.example.org", host))
 
     def _on_own_machine(self, line):
