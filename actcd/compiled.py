@@ -132,4 +132,5 @@ class Compiled:
         return self._load(spec.name.replace(".", "___"))
 
     def exec_module(self, module: ModuleType) -> None:
-        """Do nothing: the module is complete."""
+        """Name the loader of its spec in the module. Python 3.15 warns of another one when it formats a traceback."""
+        module.__loader__ = self  # type: ignore[assignment]  # by its methods

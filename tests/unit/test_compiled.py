@@ -96,6 +96,8 @@ def test_the_library_is_used(tree: Path) -> None:
         " print(*sorted(compiled.compiled_modules()))"
     )
     assert run(program, tree) == "actcd.core.tuples actcd.core.types\n"
+    same_loader = "; print(actcd.core.types.__loader__ is actcd.core.types.__spec__.loader)"
+    assert run(program + same_loader, tree).endswith("True\n"), "Python 3.15 warns of another one in each traceback"
 
 
 def build(tree, change="pass"):
