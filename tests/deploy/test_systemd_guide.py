@@ -45,7 +45,7 @@ class Computer:
     def type(self, line, *, check=True):
         script = f"{self._prelude}\n{line.replace('/opt/actcd', sys.prefix)}"
         done = self.machine.execute("bash", "-ec", script, check=check)
-        if state := re.search(r"^export .*|^set -a .*|cd \S+$", line):
+        if state := re.search(r"^export .*|^set -a .*|\bcd \S+$", line):
             self._prelude += f"{state[0]}\n"
         return done
 
