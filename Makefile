@@ -358,7 +358,7 @@ build/torch/bin/torchrun:
 	micromamba create --yes --quiet --prefix build/torch --channel conda-forge python=3.14 pip pytorch-cpu
 
 build/azurite/node_modules/.bin/azurite-blob:
-	npm install --prefix build/azurite --no-audit --no-fund azurite@3.35.0
+	npm install --prefix build/azurite --no-audit --no-fund azurite@3.38.0
 
 build/seaweedfs/bin/weed:
 	micromamba create --yes --quiet --prefix build/seaweedfs --channel conda-forge seaweedfs
