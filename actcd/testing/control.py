@@ -112,8 +112,7 @@ def make_app(cluster: Cluster) -> FastAPI:
         title="actcd dev",
         version="1",
         description="Faults for tests in a cluster. {member} is a name, or leader for the current leader.",
-        docs_url=None,  # they load scripts from other sites
-        redoc_url=None,
+        docs=None,  # their pages load scripts from other sites
         responses=REFUSALS,
     )
     one_at_a_time = asyncio.Lock()
