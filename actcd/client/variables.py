@@ -7,7 +7,6 @@ program to another cluster.
 from __future__ import annotations
 
 import os
-from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
@@ -83,4 +82,4 @@ def described(environ: Mapping[str, str]) -> Described:
 
 def _whole_path(text: str) -> str | None:
     """Return a path that still works after a change of the working directory, because each connection reads it."""
-    return str(Path(os.path.expanduser(text)).absolute()) if text else None  # noqa: PTH111 - Path raises for ~nobody
+    return os.path.abspath(os.path.expanduser(text)) if text else None  # noqa: PTH100, PTH111 - pathlib loads slowly

@@ -163,3 +163,13 @@ def test_a_long_text_is_cut_between_characters(store, page, kind):
     follow(page)
     store.put(b"long", value)
     expect(page.locator(".events li")).to_contain_text(shown)
+
+
+def test_following_says_when_its_member_has_no_leader_and_goes_on(page, store):
+    page.route("**/leader", lambda it: it.fulfill(json={"known": False}))
+    follow(page)
+    expect(page.get_by_role("alert")).to_contain_text("There is no leader")
+    page.unroute("**/leader")
+    expect(page.get_by_role("alert")).to_have_count(0)
+    store.put(b"a", b"next")
+    expect(page.locator(".events li").first).to_contain_text("next")

@@ -2,7 +2,6 @@
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 from contextlib import ExitStack, closing
@@ -117,7 +116,6 @@ def test_the_shown_command_works_with_authentication(browser, tmp_path, scheme, 
     made = run_command(["cert", f"--config-file={listed}", f"--dir={tmp_path / 'certs'}", "--user=root"], {})
     assert made.returncode == 0, made
     own = tmp_path / "certs/users"
-    shutil.copy(tmp_path / "certs/ca.pem", own)
     files = {"cert-file": "127.0.0.1/member.pem", "key-file": "127.0.0.1/member.key"}
     files |= {"trusted-ca-file": "ca.pem"} if by_certificate else {}
     security = {name: str(tmp_path / "certs" / file) for name, file in files.items()}
@@ -134,6 +132,15 @@ def test_the_shown_command_works_with_authentication(browser, tmp_path, scheme, 
             variables = {"PATH": f"{Path(sys.executable).parent}:{os.defpath}", "ETCDCTL_DIAL_TIMEOUT": "30s"}
             variables |= {} if by_certificate else {"ETCDCTL_PASSWORD": user}  # instead of the terminal's prompt
             line = ["bash", "-c", page.locator(".way code").inner_text()]
-            done = subprocess.run(line, cwd=own, env=variables, capture_output=True, timeout=60, check=False)
+            done = subprocess.run(line, cwd=tmp_path, env=variables, capture_output=True, timeout=60, check=False)
             assert done.returncode == 0, done
             expect(button(page, "Make leader")).to_be_visible()
+
+
+def test_a_key_is_put_under_the_name_that_is_shown(browser, tmp_path):
+    with store_in(tmp_path) as store, visiting(browser, store.url("keys/n%0al%2f//")) as page:
+        button(page, "Put a key").click()
+        field = page.get_by_label("Key", exact=True)
+        field.fill(field.input_value() + "x\\x20")
+        button(page, "Put").click()
+        expect(page.locator(".list li")).to_have_text(["x\\x20"])

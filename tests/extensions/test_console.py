@@ -13,7 +13,7 @@ from actcd.config.schema import Config
 from actcd.config.urls import parse_urls
 from actcd.core.auth.permissions import READ, READWRITE, WRITE, Permission
 from actcd.core.auth.rules import ANONYMOUS, NO_RULES, AuthInfo, AuthRules, Role, User
-from actcd.core.errors import LeaderChanged, NoSpace, RequestTooLarge
+from actcd.core.errors import LeaderChanged, NoSpace, NotSupportedForLearner, RequestTooLarge
 from actcd.core.metrics import Distribution, Sample
 from actcd.core.seats.failing_extensions import FailingExtension
 from actcd.daemon.listeners.engines import http_options
@@ -298,6 +298,7 @@ def test_each_failing_extension_has_one_notice_with_its_own_error():
         (status_of(NoSpace()), 507, "The store has no space left. The overview has the remedy."),
         (status_of(RequestTooLarge()), 400, "The member reports an error: request is too large."),
         (status_of(LeaderChanged()), 503, "The member reports an error: leader changed."),
+        (status_of(NotSupportedForLearner()), 503, "This member is still catching up with its cluster."),
         (Status(Code.INVALID_ARGUMENT, "a guard's desc = text"), 400, "a guard's desc = text"),
     ],
 )

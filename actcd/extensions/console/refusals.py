@@ -33,6 +33,7 @@ _KNOWN: Final = {
     # Not 429, because a write that exceeds the quota while it is applied still takes effect, as in etcd.
     errors.NoSpace.text: (507, "The store has no space left. The overview has the remedy."),
     errors.NotLeader.text: (400, "This member is not the leader."),
+    errors.NotSupportedForLearner.text: (503, "This member is still catching up with its cluster."),
     errors.PermissionDenied.text: (403, NOT_PERMITTED),
     errors.RequestTimeout.text: _LATE,
     errors.TimeoutDueToConnectionLost.text: _LATE,

@@ -1,7 +1,7 @@
 // Changes. Each is described in a dialog, and made after a confirmation. Its request outlasts the page.
 
 import { ask, COMPACTED, Refusal } from "./api.js";
-import { fromText, name, toText } from "./binary.js";
+import { fromName, fromText, name } from "./binary.js";
 import { confirm } from "./dialog.js";
 import { counted, h } from "./dom.js";
 import { entered, leaseId, revisionField } from "./ids.js";
@@ -28,9 +28,9 @@ async function change(key, revision, operation) {
 export const changing = {
   /** Puts a new key below prefix. */
   put(page, prefix) {
-    const [to, what] = [h("input", { required: true, id: "to", value: toText(prefix) ?? "" }), h("textarea", { rows: 12, id: "what" })];
+    const [to, what] = [h("input", { required: true, id: "to", value: name(prefix) }), h("textarea", { rows: 12, id: "what" })];
     confirm(page, { title: "Put a key", body: [field("Key", to), field("Value", what)], verb: "Put", async act() {
-      const key = fromText(to.value);
+      const key = fromName(to.value);
       await change(key, "0", { request_put: { key: btoa(key), value: btoa(fromText(what.value)) } });
       return `${name(key)} was created.`;
     } });

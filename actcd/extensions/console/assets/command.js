@@ -6,7 +6,7 @@ const quoted = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replac
 export function command(words, url, { user, certificate_name: certified }) {
   const isSecure = url.startsWith("https:");
   const hasCertificate = isSecure && certified;
-  return ["actcd", ...words, `--endpoints=${url}`, isSecure && "--cacert=ca.pem",
-    hasCertificate && `--cert=${certified}.pem`, hasCertificate && `--key=${certified}.key`,
+  return ["actcd", ...words, `--endpoints=${url}`, isSecure && "--cacert=certs/ca.pem",
+    hasCertificate && `--cert=certs/users/${certified}.pem`, hasCertificate && `--key=certs/users/${certified}.key`,
     user && !(hasCertificate && user === certified) && `--user=${user}`].filter(Boolean).map(quoted).join(" ");
 }

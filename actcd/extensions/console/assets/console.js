@@ -81,14 +81,16 @@ function every({ gone, refreshers }, pause, name, question, show, { aside = fals
   poll();
 }
 
-/** For a page that needs a leader: show a notice while there is none, and open the page again when there is one. */
-function followLeader(page) {
+/** For a page that needs a leader: show a notice while there is none, and call onReturn when there is one again. */
+function followLeader(page, onReturn) {
   const notice = h("article", { class: "notice", role: "alert" }, h("h2", {}, "There is no leader"),
     h("p", {}, "This page stays empty or outdated until more than half of the members run and reach each other. The ",
       h("a", { href: "#overview" }, "overview"), " shows which ones do not respond."));
   page.every(2000, "leader", () => ({}), ({ known }) => {
-    if (known && notice.isConnected) open();
-    else if (!known && !notice.isConnected) main.querySelector("h1").after(notice);
+    if (known && notice.isConnected) {
+      notice.remove();
+      onReturn();
+    } else if (!known && !notice.isConnected) main.querySelector("h1").after(notice);
   }, { aside: true });
 }
 
@@ -133,10 +135,11 @@ function open() {
     ask: (method, question, until = signal) => ask(method, question, until),
     every: (...poll) => every(own, ...poll),
     onAddress: (follow) => { own.stays = ([next, ...others]) => next === name && follow(others); },
+    followLeader: (onReturn) => followLeader(context, onReturn),
     onRefresh: (refresher) => own.refreshers.push(refresher),
   };
   page.open(main, context);
-  if (page.needsLeader) followLeader(context);
+  if (page.needsLeader) followLeader(context, open);
 }
 
 /** Remove everything that the session's user has seen. */

@@ -20,7 +20,7 @@ function eventRow(prefix, { type, key, value, is_cut: isCut, revision }) {
 
 function gapRow(from, next) {
   const last = BigInt(next) - 1n;
-  const cause = last < BigInt(from) ? `the store went back to revision ${last}` : `revisions ${from} to ${last} were compacted`;
+  const cause = last < BigInt(from) ? `the store went back to revision ${last}` : `revisions ${from} to ${last} were compacted, or skipped by a restore`;
   return h("li", { class: "refused" }, `Changes may be missing here: ${cause}.`);
 }
 

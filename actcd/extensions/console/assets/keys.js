@@ -75,8 +75,11 @@ export default {
       search();
     }, { signal: page.signal });
     const moment = revisionField({ name: "revision", value: revision, placeholder: "now", id: "revision" });
+    let hasFollowed = false;
     const following = h("button", { onclick: async () => {
       following.disabled = true;
+      if (!hasFollowed) page.followLeader(() => {}); // a member that is cut off reports no changes
+      hasFollowed = true;
       await page.attempt(() => follow(page, prefix, scope.ranges[0], live, { take, reread }));
       following.disabled = false;
     } }, "Follow live");

@@ -68,7 +68,7 @@ function wayToLeader(leader, own, session) {
   return h("p", { class: "quiet way" }, "Only the leader can hand over its role. ",
     url ? ["Open ", h("a", { href: `${url.replace(/\/$/, "")}/console/` }, `the console of ${leader.name}`), ", or run "] : "Run ",
     h("code", {}, command(["move-leader", isFollower ? memberId(own.id) : "MEMBER_ID"], url ?? leader.urls[0] ?? "URL", session)),
-    url?.startsWith("https:") && " in the folder of your certificate files", isFollower && ` to make ${own.name} the leader`, ".");
+    url?.startsWith("https:") && " beside your folder certs", isFollower && ` to make ${own.name} the leader`, ".");
 }
 
 export default {
