@@ -75,3 +75,8 @@ def test_records_without_tls_get_no_login_if_commands_would_ignore_them(read):
 def test_a_user_without_a_password_names_its_variable(read):
     with pytest.raises(ValueError, match="ETCDCTL_USER has no password"):
         read({"ETCDCTL_USER": "root"})
+
+
+def test_a_password_in_the_code_is_not_for_the_user_of_the_environment(read):
+    with pytest.raises(ValueError, match="a password belongs to a user"):
+        read(LISTED, password="own")

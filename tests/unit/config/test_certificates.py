@@ -11,7 +11,7 @@ SECURE = f"{LIST}data-dir: d\ncertificates: certs\n"
 
 
 def loaded(text, name="a", path="/etc/actcd/actcd.yaml"):
-    return load_file(path, SystemInfo(lambda _: text.encode(), lambda: None, lambda: name, working_dir=lambda: "/work"))
+    return load_file(path, SystemInfo(lambda _: text.encode(), lambda: None, lambda: name, working_dir=lambda: "/srv"))
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ def test_a_command_without_a_seat_gets_no_note_about_urls():
 
 @pytest.mark.parametrize(
     ("path", "value", "folder"),
-    [("f.yaml", "certs", "/work/certs"), ("etc/f.yaml", "./certs/", "/work/etc/certs"), ("etc/f.yaml", "/pki", "/pki")],
+    [("f.yaml", "certs", "/srv/certs"), ("etc/f.yaml", "./certs/", "/srv/etc/certs"), ("etc/f.yaml", "/pki", "/pki")],
 )
 def test_a_relative_folder_begins_beside_the_file(path, value, folder):
     assert loaded(f"{LIST}certificates: {value}", path=path).config.security.certificates == folder
