@@ -10,6 +10,7 @@ import structlog
 
 from actcd.config.schema import CERTIFICATES
 from actcd.config.tls import clients_side, openssl_suites, peers_side
+from actcd.config.urls import parse_url
 from actcd.daemon.tls.self_signed import self_signed
 from actcd.inputs.paths import exists
 from actcd.net.tls.context import ClientTls, ServerTls, TlsConfigurationError, TlsFiles
@@ -109,6 +110,7 @@ def unused_missing_files(config: Config) -> dict[str, Path]:
     member, clustering = config.member, config.clustering
     client_urls = _client_urls(config)
     peer_urls = (*member.listen_peer_urls, *(url for each in clustering.initial_cluster for url in each.peer_urls))
+    peer_urls += tuple(parse_url(seat.url) for seat in config.seats.members)
     missing: dict[str, Path] = {}
     for name, side, urls in (("client", clients_side(config), client_urls), ("peer", peers_side(config), peer_urls)):
         if not any(url.secure for url in urls):

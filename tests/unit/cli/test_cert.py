@@ -129,6 +129,11 @@ def test_a_member_without_its_files_names_the_command(cert):
     assert configs["x"].security == configs["b"].security, "a command without a seat takes the files that are there"
 
 
+def test_a_command_without_a_seat_names_a_missing_file_instead_of_waiting(cert, capsys):
+    assert run(TOOLS["cluster"], ["wait", "--timeout=1s"]) == 1
+    assert "installed/" in capsys.readouterr().err
+
+
 def test_strict_verification_accepts_members_and_users_but_no_other_host(cert):
     cert("--user", "root")
     handshake("a.example.org", ROOTS)
