@@ -5,8 +5,8 @@ import re
 import sys
 from pathlib import Path
 
-EXPECTED = re.compile(r"k8s\.io/apiserver/pkg/storage/cacher TestLists/[^/]+/List/")
-"""Kubernetes leaves out the lists that do not apply to its watch cache, whatever the server."""
+EXPECTED = re.compile(r"k8s\.io/apiserver/pkg/storage/(cacher TestLists/[^/]+/List|etcd3 TestWatch/WatchResync)/")
+"""Kubernetes leaves out the cases that apply only with, or only without, its watch cache, whatever the server."""
 
 
 def unexpected_skips(lines):

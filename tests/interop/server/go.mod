@@ -5,7 +5,7 @@ go 1.27.0
 
 require (
 	go.etcd.io/etcd/client/pkg/v3 v3.7.5
-	go.uber.org/zap v1.27.1
+	go.uber.org/zap v1.28.0
 )
 
 require (
