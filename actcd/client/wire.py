@@ -53,57 +53,33 @@ class Wire:
 
 
 class _Tls:
-    """One TLS session in memory."""
+    """A TLS session with the client's errors."""
 
     def __init__(self, context: ssl.SSLContext, server_name: str) -> None:
         import ssl
 
+        from actcd.net.tls.codec import TlsCodec
+
         self._ssl = ssl
-        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self._session = context.wrap_bio(self._incoming, self._outgoing, server_hostname=server_name)
+        self._codec = TlsCodec(context, server_name)
+        self.encrypt = self._codec.encrypt
         self._started = b""
         self.is_ready = False
-        self._shake_hands()
+        self.decrypt(b"")
 
     def decrypt(self, data: bytes) -> bytes:
         """Return the plain text of *data*, which is empty during the handshake."""
         if not self.is_ready and len(self._started) < 16:
             self._started += data[:16]
-        self._incoming.write(data)
-        if not self.is_ready:
-            self._shake_hands()
-            if not self.is_ready:
-                return b""
-        pieces = []
-        while True:
-            try:
-                piece = self._session.read(65_536)
-            except self._ssl.SSLWantReadError:
-                break
-            except self._ssl.SSLError as error:
-                raise MismatchError(self._describe(error)) from error
-            if not piece:
-                break
-            pieces.append(piece)
-        return b"".join(pieces)
-
-    def encrypt(self, data: bytes) -> bytes:
-        """Return *data* encrypted, with pending output of the handshake."""
-        if data:
-            self._session.write(data)
-        return self._outgoing.read()
-
-    def _shake_hands(self) -> None:
         try:
-            self._session.do_handshake()
-        except self._ssl.SSLWantReadError:
-            return
+            plain = self._codec.decrypt(data)
         except self._ssl.SSLError as error:
             raise MismatchError(self._describe(error)) from error
-        self.is_ready = True
-        from actcd.client.tls import settled_context
+        if not self.is_ready and self._codec.is_ready:
+            from actcd.client.tls import settled_context
 
-        self._session.context = settled_context()
+            self.is_ready, self._codec.session.context = True, settled_context()
+        return plain
 
     def _describe(self, error: ssl.SSLError) -> str:
         reason = error.reason or str(error)

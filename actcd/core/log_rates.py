@@ -34,6 +34,7 @@ RATES: Final = {
     "audit-not-rotated": Rate(1, 3600.0, ("extension",)),
     "auth-changed": Rate(1000, 0.1),
     "call-crashed": Rate(1, 10.0),
+    "accept-failed": Rate(1, 10.0),
     "connection-ended": Rate(1, 1.0, ("peer",)),
     "extension-guard-failed": Rate(1, 1.0, ("extension", "user")),
     "extension-guard-reported": Rate(1, 1.0, ("extension", "user")),

@@ -12,10 +12,10 @@ from actcd.inputs.addresses import host_port
 from actcd.net.tls.certificates import common_name_in
 
 if TYPE_CHECKING:
-    import asyncio
     from collections.abc import Callable
 
     from actcd.net.timer_wheel import TimerWheel
+    from actcd.net.transport import Transport
 
 LINGER_S: Final = 1.0
 """Time from the last sent byte to the close.  Input is ignored in between, so that the client can read the response."""
@@ -29,7 +29,7 @@ def unmapped(host: str) -> str:
     return host.removeprefix("::ffff:") if "." in host else host
 
 
-def peer_name(transport: asyncio.BaseTransport) -> str:
+def peer_name(transport: Transport) -> str:
     """Return the client's address, ``host:port`` or the path of a unix socket."""
     name = transport.get_extra_info("peername")
     if isinstance(name, tuple):
@@ -37,13 +37,13 @@ def peer_name(transport: asyncio.BaseTransport) -> str:
     return str(name or "")
 
 
-def common_name(transport: asyncio.BaseTransport) -> str | None:
+def common_name(transport: Transport) -> str | None:
     """Return the subject CN of the verified client certificate, if one was given."""
     certificate = transport.get_extra_info("peercert")
     return common_name_in(certificate) if certificate else None
 
 
-def unacknowledged_bytes(transport: asyncio.Transport) -> int:
+def unacknowledged_bytes(transport: Transport) -> int:
     """Return the kernel's bytes that the client's machine has not acknowledged.  Only Linux reports them.
 
     They show the progress of a slow reader: the kernel accepts more only after a third of its buffer of up to 4 MB.
@@ -56,36 +56,21 @@ def unacknowledged_bytes(transport: asyncio.Transport) -> int:
     return 0
 
 
-def buffered_bytes(transport: asyncio.Transport) -> int:
-    """Return the bytes that the kernel has not accepted.  A TLS transport alone omits those that it has passed on."""
-    below: asyncio.Transport | None = transport.get_extra_info("encrypted_transport")
-    return transport.get_write_buffer_size() + (0 if below is None else below.get_write_buffer_size())
-
-
-def lingering_close(transport: asyncio.Transport, deadlines: TimerWheel, now: Callable[[], float]) -> None:
+def lingering_close(transport: Transport, deadlines: TimerWheel, now: Callable[[], float]) -> None:
     """Send the buffered data and the end of the stream, then close.
 
     A client that stops reading is disconnected after a while.  The socket is not closed immediately: with unread input
     that would reset the connection, and the last response might be lost.
     """
-    if transport.is_closing():
-        return
-    if not transport.can_write_eof():
-        transport.close()
-    else:
-        try:
-            transport.write_eof()
-        except OSError:
-            # The other end has reset the connection, and asyncio has not noticed yet.
-            transport.abort()
-            return
-    _DelayedClose(transport, deadlines, now)
+    if not transport.is_closing():
+        transport.write_eof()
+        _DelayedClose(transport, deadlines, now)
 
 
 class _DelayedClose:
     """Closes a connection whose client neither reads the rest nor disconnects."""
 
-    def __init__(self, transport: asyncio.Transport, deadlines: TimerWheel, now: Callable[[], float]) -> None:
+    def __init__(self, transport: Transport, deadlines: TimerWheel, now: Callable[[], float]) -> None:
         self._transport = transport
         self._deadlines = deadlines
         self._left_bytes = self._count_left()
@@ -100,7 +85,7 @@ class _DelayedClose:
 
     def _count_left(self) -> int:
         """Return 0 once the kernel has all bytes, because it also delivers them after the close."""
-        size_bytes = buffered_bytes(self._transport)
+        size_bytes = self._transport.get_write_buffer_size()
         return size_bytes + unacknowledged_bytes(self._transport) if size_bytes else 0
 
     def _wait(self, now_s: float) -> None:

@@ -8,17 +8,18 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import socket
-from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from actcd.net.accepting import accept_each, cancel_and_wait
 from actcd.net.http2.connection import Http2Connection
 from actcd.net.mux import MuxConnection
 from actcd.net.server_state import ServerState
 from actcd.net.timer_wheel import TimerWheel
 from actcd.net.tls.handshake import HandshakeConnection, HandshakeTracker
+from actcd.net.transport import Transport
 
 if TYPE_CHECKING:
+    import socket
     from collections.abc import Callable, Sequence
 
     from actcd.net.rpc import HttpHandler, Limits, Routes
@@ -27,10 +28,6 @@ if TYPE_CHECKING:
 
 BACKLOG: Final = 65_535
 """The system lowers it to its maximum.  Clients beyond it try again only after seconds, as when a fleet restarts."""
-ACCEPTS_A_TURN: Final = 16
-"""Connections accepted in one turn of the event loop.  By default asyncio accepts the whole backlog before any
-connection is counted.  A burst would then use up the process's file descriptors, and the raft log could not open its
-files."""
 
 CLOSE_TIMEOUT_S: Final = 0.25
 """Time for clients to read their last responses and disconnect, before a close cuts them off."""
@@ -64,8 +61,8 @@ class NativeListener:
         self._on_batch_end = on_batch_end
         self._security = security
         self._take_over = take_over
-        self._new_http2: Callable[[ServerState, asyncio.Transport], Http2Connection] | None = None
-        self._servers: list[asyncio.Server] = []
+        self._new_http2: Callable[[ServerState, Transport], Http2Connection] | None = None
+        self._accepting: dict[asyncio.Task[None], socket.socket] = {}
         self._server: ServerState | None = None
         self._life: asyncio.Task[None] | None = None
 
@@ -86,18 +83,26 @@ class NativeListener:
         )
         self._life = loop.create_task(_abort_when_cancelled(server))
         tracker = None if self._security is None else HandshakeTracker(server, self._security)
+
+        def take(connected: socket.socket, address: object) -> None:
+            protocol = MuxConnection(server) if tracker is None else HandshakeConnection(tracker)
+            Transport(connected, protocol, address).start()
+
         for sock in sockets:
-            make = partial(MuxConnection, server) if tracker is None else partial(HandshakeConnection, tracker)
-            create = loop.create_unix_server if sock.family is socket.AF_UNIX else loop.create_server
-            self._servers.append(await create(make, sock=sock, backlog=ACCEPTS_A_TURN))
             sock.listen(BACKLOG)
+            task = loop.create_task(accept_each(sock, take, self._log_failure))
+            task.add_done_callback(lambda done: done.cancelled() or done.result())  # raises a crash in the loop
+            self._accepting[task] = sock
+
+    def _log_failure(self, error: OSError) -> None:
+        self._log.warning("a listener cannot accept connections", error=error.strerror)
 
     async def adopt(self, connected: socket.socket) -> None:
         """Serve a socket that is connected already."""
         if self._server is None:
             await self.start([])
         assert self._server is not None
-        await asyncio.get_running_loop().connect_accepted_socket(partial(MuxConnection, self._server), connected)
+        Transport(connected, MuxConnection(self._server), connected.getpeername()).start()
 
     def forget_routes(self) -> None:
         """Empty the connections' caches of requests, which contain their methods."""
@@ -148,14 +153,12 @@ class NativeListener:
         server.deadlines.close()
 
     async def _stop_accepting(self) -> None:
-        servers, self._servers = self._servers, []
-        loop = asyncio.get_running_loop()
-        for sock in [sock for server in servers for sock in server.sockets]:
-            loop.remove_reader(sock)
-        # In older Pythons, a connection accepted in the turn in which its server closes is never closed.
-        await asyncio.sleep(0)
-        for server in servers:
-            server.close()
+        accepting, self._accepting = self._accepting, {}
+        try:
+            await cancel_and_wait(accepting)
+        finally:
+            for sock in accepting.values():
+                sock.close()
 
 
 async def _abort_when_cancelled(server: ServerState) -> None:

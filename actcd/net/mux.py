@@ -1,44 +1,26 @@
 """Detects the protocol of a new connection: HTTP/2 if it begins with the HTTP/2 preface, else HTTP/1.1.
 
-This works the same with and without TLS, whatever was negotiated by ALPN.  After the decision, asyncio passes the input
-directly to the protocol's own object.
+This works the same with and without TLS, whatever was negotiated by ALPN.  After the decision, the transport passes the
+input directly to the protocol's own object.
 """
 
 from __future__ import annotations
 
-import asyncio
 from typing import TYPE_CHECKING
 
-from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.fair_queue import NEW
 from actcd.net.http1.connection import Http1Connection
 from actcd.net.http2.connection import Http2Connection
 from actcd.net.http2.frames import PREFACE
 from actcd.net.lingering_close import peer_name
+from actcd.net.transport import Receiver, Transport
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from actcd.net.server_state import ServerState
     from actcd.net.timer_wheel import Bucket
 
 
-class Http2Protocol(asyncio.BufferedProtocol):
-    """The asyncio protocol for an Http2Connection, which cannot be one itself: compiled classes have a single base.
-
-    Its methods are the connection's own, so that the event loop calls them directly.  A client that closes its half of
-    an HTTP/2 connection can use no further responses, so asyncio's default applies: it closes the connection.
-    """
-
-    def __init__(self, connection: Http2Connection) -> None:
-        self.get_buffer = connection.get_buffer  # type: ignore[method-assign]
-        self.buffer_updated = connection.buffer_updated  # type: ignore[method-assign]
-        self.pause_writing = connection.pause_writing  # type: ignore[method-assign]
-        self.resume_writing = connection.resume_writing  # type: ignore[method-assign]
-        self.connection_lost = connection.connection_lost  # type: ignore[method-assign]
-
-
-def has_room(server: ServerState, transport: asyncio.BaseTransport) -> bool:
+def has_room(server: ServerState, transport: Transport) -> bool:
     """Whether the listener may keep the new connection *transport*."""
     limits = server.limits
     if server.draining:
@@ -52,21 +34,19 @@ def has_room(server: ServerState, transport: asyncio.BaseTransport) -> bool:
     return True
 
 
-class MuxConnection(SharedBufferProtocol):
+class MuxConnection(Receiver):
     """A connection whose protocol is not known yet."""
 
     def __init__(self, server: ServerState, *, is_new: bool = True) -> None:
         """*is_new* is False after a handshake, which has waited among the fair queue's new connections already."""
-        super().__init__(server.read_buffer)
         self._used_s = NEW if is_new else 0.0
         self._server = server
         self._seen = b""
-        self._transport: asyncio.Transport | None = None
+        self._transport: Transport | None = None
         self._bucket: Bucket | None = None
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Register the connection, or close it if there are too many.  Called by asyncio."""
-        assert isinstance(transport, asyncio.Transport), transport
+    def connection_made(self, transport: Transport) -> None:
+        """Register the connection, or close it if there are too many.  Called by the transport."""
         self._transport = transport
         if not has_room(self._server, transport):
             transport.abort()
@@ -76,7 +56,7 @@ class MuxConnection(SharedBufferProtocol):
         self._bucket = self._server.deadlines.add(self, self._server.now() + timeout_s)
 
     def data_received(self, data: bytes) -> None:
-        """Decide as soon as the input differs from the preface or contains all of it.  Called by asyncio."""
+        """Decide as soon as the input differs from the preface or contains all of it.  Called by the transport."""
         transport = self._transport
         if transport is None or transport.is_closing():
             return
@@ -85,14 +65,14 @@ class MuxConnection(SharedBufferProtocol):
         if known == PREFACE:
             http2 = (self._server.new_http2 or Http2Connection)(self._server, transport)
             http2.used_s = self._used_s
-            self._hand_over(Http2Protocol(http2), http2.data_received)
+            self._hand_over(http2)
         elif not PREFACE.startswith(known):
             http1 = Http1Connection(self._server, transport)
             http1.used_s = self._used_s
-            self._hand_over(http1, http1.data_received)
+            self._hand_over(http1)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Unregister the connection.  Called by asyncio."""
+        """Unregister the connection.  Called by the transport."""
         del exc
         self._forget()
 
@@ -117,11 +97,11 @@ class MuxConnection(SharedBufferProtocol):
     def flush(self) -> None:
         """Do nothing: there is no output yet."""
 
-    def _hand_over(self, protocol: asyncio.BufferedProtocol, take: Callable[[bytes], None]) -> None:
+    def _hand_over(self, protocol: Receiver) -> None:
         assert self._transport is not None, "not connected"
         self._forget()
         self._transport.set_protocol(protocol)
-        take(self._seen)
+        protocol.data_received(self._seen)
 
     def _forget(self) -> None:
         self._server.unregister(self)

@@ -11,7 +11,6 @@ import asyncio
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from actcd.net import supervision
-from actcd.net.buffered_protocol import READ_BYTES_MAX
 from actcd.net.fair_queue import FairQueue
 
 if TYPE_CHECKING:
@@ -22,8 +21,9 @@ if TYPE_CHECKING:
     from actcd.net.http2.connection import Http2Connection
     from actcd.net.rpc import HttpHandler, Limits, Routes
     from actcd.net.timer_wheel import TimerWheel
+    from actcd.net.transport import Receiver, Transport
 
-    TakeOver = Callable[[Head], asyncio.Protocol | None]
+    TakeOver = Callable[[Head], Receiver | None]
     """Returns the protocol that takes over an HTTP/1.1 connection after a request's head; None for ordinary
     requests."""
 
@@ -81,7 +81,7 @@ class ServerState:
         log: Any,  # structlog's loggers have no common type
         on_batch_end: Callable[[], None] | None = None,
         take_over: TakeOver | None = None,
-        new_http2: Callable[[ServerState, asyncio.Transport], Http2Connection] | None = None,
+        new_http2: Callable[[ServerState, Transport], Http2Connection] | None = None,
     ) -> None:
         self.new_http2 = new_http2
         self.take_over = take_over
@@ -92,9 +92,6 @@ class ServerState:
         self.deadlines = deadlines
         self.fatal = fatal
         self.log = log
-        self.hurried_buffer = memoryview(bytearray(8 * READ_BYTES_MAX))
-        self.read_buffer = self.hurried_buffer[:READ_BYTES_MAX]
-        """Read buffer of all connections, which use it one after the other."""
         self.connections: dict[Connection, None] = {}
         self.empty = asyncio.Event()
         """Set while there is no connection."""
@@ -200,7 +197,7 @@ class ServerState:
     def _end_turn(self) -> None:
         try:
             self._finish_turn()
-        except Exception as error:  # noqa: BLE001 - within a read, asyncio would only close that connection
+        except Exception as error:  # noqa: BLE001 - within a read, the transport would only close that connection
             self.fatal(error)
 
     def _finish_turn(self) -> None:

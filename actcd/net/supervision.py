@@ -79,3 +79,10 @@ def run(new: Owner | None, work: Callable[..., object], *arguments: Any) -> None
 def bound[F: Callable[..., None]](then: F) -> F:
     """Return a function that calls *then* for the owner of the running code."""
     return cast("F", partial(run, owner(), then))
+
+
+def drop_tracebacks(error: BaseException | None) -> None:
+    """Remove the tracebacks of an expected *error* and its causes.  Their frames often refer to the error."""
+    while error is not None:
+        error.__traceback__ = None
+        error = error.__cause__ or error.__context__

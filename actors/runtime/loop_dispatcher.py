@@ -24,7 +24,7 @@ from actcd.actors.runtime.loop_errors import handle_loop_error
 from actcd.actors.runtime.message_trace import MessageTrace
 from actcd.actors.runtime.scheduler import Scheduler
 from actcd.net import supervision
-from actcd.net.event_loop import EventLoop
+from actcd.net.selector import new_selector
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -175,7 +175,7 @@ class LoopDispatcher:
         Without a *supervisor*, the exceptions of single calls are fatal, too.
         """
         self.fatal = fatal
-        self.loop: asyncio.AbstractEventLoop = EventLoop()
+        self.loop: asyncio.AbstractEventLoop = asyncio.SelectorEventLoop(new_selector())
         self.loop.set_exception_handler(partial(handle_loop_error, partial(fatal, name)))
         self._supervisor = supervisor or partial(fatal, name)
         if now_s is not None:

@@ -8,8 +8,6 @@ from __future__ import annotations
 from traceback import walk_tb
 from typing import TYPE_CHECKING, Any, Final
 
-from actcd.net import supervision
-
 if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable
@@ -21,11 +19,9 @@ def handle_loop_error(
     fatal: Callable[[BaseException], None], loop: asyncio.AbstractEventLoop, context: dict[str, Any]
 ) -> None:
     """Handle an exception that has reached *loop* (asyncio's exception handler)."""
-    error, transport = context.get("exception"), context.get("transport")
+    error = context.get("exception")
     if not isinstance(error, Exception) or _stayed_in_libraries(error):
         loop.default_exception_handler(context)
-    elif transport is not None:  # the protocol of one connection has raised
-        supervision.contain(transport.abort, error)
     else:
         fatal(error)
 

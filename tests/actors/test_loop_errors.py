@@ -1,6 +1,5 @@
 """No exception on a loop is swallowed: it ends a call, a connection, or the process."""
 
-import asyncio
 import errno
 import socket
 from contextlib import closing
@@ -12,6 +11,7 @@ import structlog
 from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
 from actcd.daemon.process.call_crashes import CallCrashes
 from actcd.net import supervision
+from actcd.net.transport import Receiver, Transport
 from actcd.storage.schema import DamagedRecord, StorageError
 
 
@@ -19,7 +19,7 @@ def broken(*_):
     raise ZeroDivisionError
 
 
-class BrokenProtocol(asyncio.Protocol):
+class BrokenProtocol(Receiver):
     data_received = broken
 
 
@@ -51,7 +51,7 @@ def test_a_continuation_ends_its_own_call(loop, seen):
 def test_a_protocol_that_raises_loses_its_connection(loop, seen):
     ours, theirs = socket.socketpair()
     with ours:
-        asyncio.run_coroutine_threadsafe(loop.connect_accepted_socket(BrokenProtocol, theirs), loop).result(30)
+        loop.call_soon_threadsafe(lambda: Transport(theirs, BrokenProtocol()).start())
         ours.send(b"x")
         assert seen.get(timeout=30) == "contained"
         assert ours.recv(1) == b""

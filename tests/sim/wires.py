@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections import deque
 from functools import partial
 
@@ -14,16 +13,17 @@ from actcd.net.rafthttp.pipelining import PipelinedRequests
 from actcd.net.rpc import Limits, Routes
 from actcd.net.server_state import ServerState
 from actcd.net.timer_wheel import TimerWheel
+from actcd.net.transport import Transport
 
 RETRANSMIT_S = 0.2
 DIAL_TIMEOUT_S = 2.0
 
 
-class Wire(asyncio.Transport):
+class Wire(Transport):
     """One end of a connection.  Its bytes arrive in order, and wait while the link is cut."""
 
     def __init__(self, network, link, dispatcher, *, has_dialled=False):
-        super().__init__({"peername": ("peer", 1)})
+        self._info = {"peername": ("peer", 1)}
         self.protocol = self.other = None
         self._network, self._link, self._dispatcher = network, link, dispatcher
         self._has_dialled = has_dialled
@@ -56,10 +56,7 @@ class Wire(asyncio.Transport):
             self._is_closed = True
             self._dispatcher.call(partial(self.protocol.connection_lost, None))
 
-    close = abort
-
-    def can_write_eof(self):
-        return False
+    close = write_eof = abort
 
     def get_write_buffer_size(self):
         return 0

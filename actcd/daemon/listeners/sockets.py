@@ -60,8 +60,6 @@ def listen_tcp(host: str, port: int, *, reuse_port: bool = False, both_families:
         "::" if is_dual else host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
     )
     family, _, _, _, address = min(found, key=lambda each: each[0] != socket.AF_INET)
-    # asyncio disables Nagle's algorithm only on connections whose socket has an explicit protocol.  With that
-    # algorithm, a message that closely follows another one waits forty milliseconds for a delayed acknowledgement.
     with ExitStack() as failed:
         made = failed.enter_context(socket.socket(family, socket.SOCK_STREAM, socket.IPPROTO_TCP))
         # Go sets it on all listeners, so etcd's setting has no effect on Linux, and neither has ours.

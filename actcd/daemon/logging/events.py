@@ -83,6 +83,7 @@ SECTIONS: Final = {
         Event("warn", "seat-list-missing", "the file has no list of members any more; the old one stays until the next start"),
     ),
     "Listeners": (
+        Event("warn", "accept-failed", "a listener cannot accept connections", "error", "most likely too many files are open; it tries again ten times a second"),
         Event("warn", "connection-ended", "ended a client's connection", "peer, reason, total_count", "a client violated HTTP/2 or WebSocket, crossed a [limit](limits.md#closed-streams-and-connections), or answered no ping"),
         Event("warn", "tls-client-rejected", "rejected connection on client endpoint", "remote_addr, reason", "the TLS handshake failed, or the certificate is revoked or not on the allow-list; a client that only disconnects is not logged. For an expired certificate, `reason` has its subject"),
         Event("warn", "tls-peer-rejected", "rejected connection on peer endpoint", "remote_addr, reason", "the same on a peer listener, where the certificate must also be valid for the peer's address"),

@@ -60,6 +60,7 @@ class Link:
         """The frames for the next write."""
         self._resets: deque[bytes] = deque()
         """The RST_STREAM frames of streaming calls that wait for their turn (RESETS_A_TURN)."""
+        self._buffer = memoryview(bytearray(512 << 10))
         self._rest = b""
         """The start of a frame whose end has not arrived."""
         self._block = b""
@@ -191,7 +192,7 @@ class Link:
     # -- from grpcio ---------------------------------------------------------------------------------------------------
 
     def _read(self) -> None:
-        buffer = self._server.hurried_buffer
+        buffer = self._buffer
         rest_bytes = len(self._rest)
         buffer[:rest_bytes] = self._rest
         try:

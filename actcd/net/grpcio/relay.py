@@ -10,11 +10,10 @@ from actcd.net.http2.connection import Http2Connection
 from actcd.net.rpc import Status
 
 if TYPE_CHECKING:
-    import asyncio
-
     from actcd.net.grpcio.admission import Admission
     from actcd.net.http2.request import Request
     from actcd.net.server_state import ServerState
+    from actcd.net.transport import Transport
 
 WAITING_BYTES_MAX: Final = 8 << 20
 """The client is not read while the headers of its waiting calls are larger.  That allows about 20,000 calls."""
@@ -22,7 +21,7 @@ ENCODINGS: Final = frozenset(("identity", "gzip", "deflate"))
 
 
 class Relay(Http2Connection):
-    def __init__(self, admission: Admission, server: ServerState, transport: asyncio.Transport) -> None:
+    def __init__(self, admission: Admission, server: ServerState, transport: Transport) -> None:
         self.admission = admission
         self.waiting: OrderedDict[RelayedStream, None] = OrderedDict()
         """The calls that grpcio has not got yet, oldest first."""

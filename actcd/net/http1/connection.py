@@ -11,7 +11,6 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
 from actcd.net import supervision
-from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.fair_queue import READ_AHEAD_BYTES_MAX
 from actcd.net.http1.output import Output
 from actcd.net.http1.parser import Head, HttpFaultError, RequestParser
@@ -20,9 +19,9 @@ from actcd.net.http1.websocket import WebSocket
 from actcd.net.lingering_close import common_name, peer_name
 from actcd.net.open_body import OpenBody
 from actcd.net.rpc import HttpRequest
+from actcd.net.transport import Receiver, Transport
 
 if TYPE_CHECKING:
-    import asyncio
     from collections.abc import Callable
 
     from actcd.net.server_state import ServerState, TakeOver
@@ -34,11 +33,10 @@ IDLE_TIMEOUT_S: Final = 120.0
 _CONTINUE: Final = b"HTTP/1.1 100 Continue\r\n\r\n"
 
 
-class Http1Connection(SharedBufferProtocol):
+class Http1Connection(Receiver):
     """Serves HTTP/1.1 on *transport*, from the first request on."""
 
-    def __init__(self, server: ServerState, transport: asyncio.Transport) -> None:
-        super().__init__(server.read_buffer)
+    def __init__(self, server: ServerState, transport: Transport) -> None:
         limits = server.limits
         self._server = server
         self._transport = transport
@@ -63,7 +61,7 @@ class Http1Connection(SharedBufferProtocol):
         self._check_in(limits.header_timeout_s)
 
     def data_received(self, data: bytes) -> None:
-        """Buffer *data* and handle it when the fair queue serves this connection.  Called by asyncio."""
+        """Buffer *data* and handle it when the fair queue serves this connection.  Called by the transport."""
         if self._closing:
             return
         self._parser.feed(data)
@@ -80,19 +78,14 @@ class Http1Connection(SharedBufferProtocol):
         return False
 
     def eof_received(self) -> bool:
-        """Answer the requests that have arrived completely, then close.  Called by asyncio."""
+        """Answer the requests that have arrived completely, then close.  Called by the transport."""
         is_waiting = self.queued or self.output.is_full
         if not self._closing and (is_waiting if self._response is None else self._response.allows_eof):
             self._ended = True
-            if not self._is_secure:  # asyncio cannot keep half of a TLS connection, and would log a warning
-                return True
-        self.flush_last()
-        return False
-
-    def flush_last(self) -> None:
-        """Write the rest of a complete response, before asyncio closes the transport."""
+            return True
         if self._response is None:
-            self.output.flush_all()
+            self.output.flush_all()  # the rest of a complete response
+        return False
 
     def close_if_left(self) -> None:
         """End a call that needs its client, if the client has closed its half before the call began."""
@@ -100,12 +93,12 @@ class Http1Connection(SharedBufferProtocol):
             self._server.call_at_turn_end(self.abort, self.close)
 
     def pause_writing(self) -> None:
-        """Start no further request while the client does not read its responses.  Called by asyncio."""
+        """Start no further request while the client does not read its responses.  Called by the transport."""
         self.output.pause()
         self._update_reading()
 
     def resume_writing(self) -> None:
-        """Continue after pause_writing.  Called by asyncio."""
+        """Continue after pause_writing.  Called by the transport."""
         self.output.resume()
 
     def _go_on(self) -> None:
@@ -113,11 +106,11 @@ class Http1Connection(SharedBufferProtocol):
             self._response.drained()
         self._advance()
         if self._ended:
-            self._server.handle_later(self)  # which closes; asyncio cannot do that from within resume_writing
+            self._server.handle_later(self)  # which closes
         self._update_reading()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Abandon the request in flight.  Called by asyncio."""
+        """Abandon the request in flight.  Called by the transport."""
         del exc
         self._release()
 
@@ -195,7 +188,7 @@ class Http1Connection(SharedBufferProtocol):
             self._read_open_body(self._open_body)
         if self._closing or self._response is not None or self.output.is_full:
             return
-        if self._transport.is_closing():  # asyncio may be about to notify this protocol, and not one that takes over
+        if self._transport.is_closing():  # it may be about to notify this protocol, and not one that takes over
             return
         try:
             if self._server.take_over is not None and self._hand_over(self._server.take_over):
@@ -237,13 +230,9 @@ class Http1Connection(SharedBufferProtocol):
             supervision.run(self._response.crash, body.add, piece, is_last)
 
     def _pass_on_eof(self) -> None:
-        """Close a connection that has a new protocol if its input has ended, which asyncio reports only once."""
+        """Close a connection that has a new protocol if its input has ended, which is reported only once."""
         if self._ended:
-            self._server.call_at_turn_end(self.abort, self._close_transport)
-
-    def _close_transport(self) -> None:
-        if not self._transport.is_closing():  # a TLS transport that is closed twice raises at its next abort()
-            self._transport.close()
+            self._server.call_at_turn_end(self.abort, self._transport.close)
 
     def _hand_over(self, take_over: TakeOver) -> bool:
         """Hand the connection over if *take_over* accepts the request that has begun; return whether it did."""

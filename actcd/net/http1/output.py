@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Final
 
-from actcd.net.lingering_close import STALL_S, buffered_bytes, lingering_close, unacknowledged_bytes
+from actcd.net.lingering_close import STALL_S, lingering_close, unacknowledged_bytes
 from actcd.net.pieces import take_front
 
 if TYPE_CHECKING:
-    import asyncio
     from collections.abc import Callable
 
     from actcd.net.server_state import ServerState
+    from actcd.net.transport import Transport
 
 WRITE_BYTES_MAX: Final = 512 * 1024
 
@@ -23,7 +23,7 @@ WRITE_BYTES_MAX: Final = 512 * 1024
 class Output:
     """Calls *on_room* whenever it is no longer full."""
 
-    def __init__(self, server: ServerState, transport: asyncio.Transport, on_room: Callable[[], None]) -> None:
+    def __init__(self, server: ServerState, transport: Transport, on_room: Callable[[], None]) -> None:
         self.is_full = False
         """Whether the socket is full, or the queue takes more than one turn."""
         self._server = server
@@ -40,7 +40,7 @@ class Output:
     @property
     def unsent_bytes(self) -> int:
         """Bytes that the socket has not accepted.  0 unless the output is full, because only then *on_room* follows."""
-        return self._queued_bytes + buffered_bytes(self._transport) if self.is_full else 0
+        return self._queued_bytes + self._transport.get_write_buffer_size() if self.is_full else 0
 
     def send(self, data: bytes | memoryview) -> None:
         """Queue *data*.  Writing begins at the end of this turn."""
@@ -76,10 +76,7 @@ class Output:
 
     def resume(self) -> None:
         self._is_paused = False
-        if self._queue:
-            self._schedule()  # asyncio cannot close a transport from within this callback
-        else:
-            self.flush()
+        self.flush()
 
     def close(self) -> None:
         """Close the connection after the queue, or once the client has read nothing for STALL_S."""

@@ -6,18 +6,17 @@ and binary messages are delivered alike; the server sends text.  Spec: RFC 6455,
 
 from __future__ import annotations
 
-import asyncio
 import binascii
 from base64 import b64decode, b64encode
 from hashlib import sha1
 from typing import TYPE_CHECKING, Final, NamedTuple, override
 
 from actcd.net import supervision
-from actcd.net.buffered_protocol import SharedBufferProtocol
 from actcd.net.fair_queue import PIECE_BYTES, READ_AHEAD_BYTES_MAX
 from actcd.net.http1.output import Output
 from actcd.net.lingering_close import peer_name
 from actcd.net.rpc import CRASHED
+from actcd.net.transport import Receiver, Transport
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -161,7 +160,7 @@ def _ignore(*_arguments: object) -> None:
     """Do nothing: the connection is closed."""
 
 
-class WebSocket(SharedBufferProtocol):
+class WebSocket(Receiver):
     """One upgraded connection.
 
     *on_message* is called with each message, *on_drained* when the socket accepts data again, *on_closed* once at the
@@ -175,13 +174,12 @@ class WebSocket(SharedBufferProtocol):
         on_drained: Callable[[], None],
         on_closed: Callable[[], None],
     ) -> None:
-        super().__init__(server.read_buffer)
         self._server = server
         self._on_message = on_message
         self._on_drained = on_drained
         self._on_closed = on_closed
         self._reader = FrameReader(self.message_bytes_max)
-        self._transport: asyncio.Transport | None = None
+        self._transport: Transport | None = None
         self._unread = b""
         self.used_s = 0.0
         self.queued = False
@@ -243,11 +241,10 @@ class WebSocket(SharedBufferProtocol):
         if self._transport is not None:
             self._transport.abort()
 
-    # -- called by asyncio ---------------------------------------------------------------------------------------------
+    # -- called by the transport ---------------------------------------------------------------------------------------
 
     @override
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport), transport
+    def connection_made(self, transport: Transport) -> None:
         self._transport = transport
         self._output = Output(self._server, transport, self._drained)
         self._server.register(self)
@@ -278,12 +275,8 @@ class WebSocket(SharedBufferProtocol):
 
     @override
     def eof_received(self) -> bool:
-        self.flush_last()
-        return False
-
-    def flush_last(self) -> None:
-        """Write the queued messages, before asyncio closes the transport."""
         self._output.flush_all()
+        return False
 
     @override
     def pause_writing(self) -> None:

@@ -20,10 +20,10 @@ from actcd.net.http2.stream import STREAM_WINDOW_BYTES, WIDE_WINDOW_BYTES, Http2
 from actcd.net.rpc import Status
 
 if TYPE_CHECKING:
-    import asyncio
     from collections.abc import Callable
 
     from actcd.net.server_state import ServerState
+    from actcd.net.transport import Transport
 
 CONNECTION_WINDOW_BYTES: Final = 16 * 1024 * 1024
 """Receive window of all streams of a connection together."""
@@ -43,7 +43,7 @@ TIMEOUTS_MAX: Final = 4096
 class FrameHandler(ConnectionLifecycle):
     """The receiving half of a connection; Http2Connection adds the read buffer and the hot path."""
 
-    def __init__(self, server: ServerState, transport: asyncio.Transport) -> None:
+    def __init__(self, server: ServerState, transport: Transport) -> None:
         super().__init__(server, transport)
         limits = server.limits
         self.block_cache: HeaderBlockCache[Request] = HeaderBlockCache()

@@ -17,11 +17,10 @@ from actcd.net.lingering_close import lingering_close, unacknowledged_bytes
 from actcd.net.rpc import Code, Status
 
 if TYPE_CHECKING:
-    import asyncio
-
     from actcd.net.http2.stream import Http2Stream
     from actcd.net.server_state import ServerState
     from actcd.net.timer_wheel import Bucket
+    from actcd.net.transport import Transport
 
 RESET_IDS_MAX: Final = 1000
 """Most reset streams that a connection remembers, to ignore their late frames."""
@@ -44,7 +43,7 @@ class Deliverable(Protocol):
 class ConnectionLifecycle(ConnectionWriter):
     """State of a connection as a whole, apart from its frames."""
 
-    def __init__(self, server: ServerState, transport: asyncio.Transport) -> None:
+    def __init__(self, server: ServerState, transport: Transport) -> None:
         super().__init__(server, transport)
         self.streams_max = 0
         """Most open streams: 0 before the client's SETTINGS, and after a drain."""

@@ -13,10 +13,9 @@ from typing import TYPE_CHECKING, Final
 from actcd.net.http2 import frames
 from actcd.net.http2.frames import ConnectionFaultError, ErrorCode, StreamFaultError
 from actcd.net.lingering_close import common_name, peer_name
+from actcd.net.transport import Receiver, Transport
 
 if TYPE_CHECKING:
-    import asyncio
-
     from actcd.net.http2.stream import Http2Stream
     from actcd.net.server_state import ServerState
 
@@ -42,10 +41,10 @@ COUNTED_BYTES_MAX: Final = CONGESTED_BYTES // 4
 _TABLE_BYTES_DEFAULT: Final = 4096
 
 
-class ConnectionWriter:
+class ConnectionWriter(Receiver):
     """Output of one connection.  The attributes are public because the hot paths of streams use them directly."""
 
-    def __init__(self, server: ServerState, transport: asyncio.Transport) -> None:
+    def __init__(self, server: ServerState, transport: Transport) -> None:
         self.server = server
         self.transport = transport
         self.out: list[bytes | memoryview] = []
@@ -111,13 +110,13 @@ class ConnectionWriter:
         self.schedule_flush()
 
     def pause_writing(self) -> None:
-        """Stop sending, and stop reading requests, because the socket is full.  Called by asyncio."""
+        """Stop sending, and stop reading requests, because the socket is full.  Called by the transport."""
         self.writable = False
         self._update_small_bytes_max()
         self.update_reading()
 
     def resume_writing(self) -> None:
-        """Continue after pause_writing.  Called by asyncio."""
+        """Continue after pause_writing.  Called by the transport."""
         self.writable = True
         self._update_small_bytes_max()
         self.update_reading()

@@ -7,18 +7,21 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from typing import TYPE_CHECKING, NamedTuple, override
 from urllib.parse import urlsplit
 
+from actcd.files.withheld import withhold_socket
 from actcd.inputs.addresses import address_of
-from actcd.net.dialing import connect_async
-from actcd.net.event_loop import drop_tracebacks
+from actcd.net.dialing import connect_any_async, connect_async
 from actcd.net.http1.chunks import LAST_CHUNK, BodyFault, chunk
 from actcd.net.http1.response_reader import ResponseReader
 from actcd.net.http_proxy import DIRECT, Proxies, connect_proxy, tunnel_async
 from actcd.net.rafthttp.causes import cause_after_handshake, cause_of
+from actcd.net.supervision import drop_tracebacks
+from actcd.net.tls.codec import TlsCodec
 from actcd.net.tls.context import TlsConfigurationError
+from actcd.net.transport import READ_BYTES, Receiver, Transport
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Sequence
@@ -48,7 +51,7 @@ class PeerUnreachable(Exception):
     """The peer did not respond; the message says why."""
 
 
-async def dial[P: asyncio.BaseProtocol](
+async def dial[P: Receiver](
     url: str,
     make: Callable[[], P],
     tls: ClientTls | None,
@@ -61,7 +64,6 @@ async def dial[P: asyncio.BaseProtocol](
     The connection starts from the IP *local_address*, if that is set.  With TLS, the peer has passed every check of
     *tls* before the protocol's connection_made is called.
     """
-    loop = asyncio.get_running_loop()
 
     def bind(outgoing: socket.socket) -> None:
         if local_address:
@@ -71,29 +73,47 @@ async def dial[P: asyncio.BaseProtocol](
         parts = urlsplit(url)
         is_unix = parts.scheme in {"unix", "unixs"}
         host, port = (parts.hostname or "", 0) if is_unix else address_of(url)
-        secure = name = None
+        codec = None
         if parts.scheme in {"https", "unixs"}:
             if tls is None:
                 raise PeerUnreachable(f"{url} requires TLS, but no TLS files are configured for peers")
-            secure, name = tls.context(), tls.server_name or host or "localhost"
+            codec = TlsCodec(tls.context(), tls.server_name or host or "localhost")
         async with asyncio.timeout(timeout_s):
             if is_unix:
-                _, unix = await loop.create_unix_connection(
-                    make, parts.netloc + parts.path, ssl=secure, server_hostname=name
-                )
-                return unix
-            proxy = proxies.for_host(host, port, secure=secure is not None)
-            if proxy is None:
+                path = parts.netloc + parts.path
+                outgoing, _ = await connect_any_async([(socket.AF_UNIX, socket.SOCK_STREAM, 0, "", path)])
+            elif (proxy := proxies.for_host(host, port, secure=codec is not None)) is None:
                 outgoing = await connect_async(host, port, bind, timeout_s=timeout_s)
-            elif secure is None:
+            elif codec is None:
                 outgoing = await connect_proxy(proxy, bind)
             else:
                 outgoing = await tunnel_async(proxy, host, port, bind)
-            _, connected = await loop.create_connection(make, sock=outgoing, ssl=secure, server_hostname=name)
-            return connected
+            if codec is not None:
+                await _shake_hands(withhold_socket(outgoing), codec)
     except (OSError, ValueError, TimeoutError, TlsConfigurationError) as error:
         drop_tracebacks(error)
         raise PeerUnreachable(f"{url}: {cause_of(error)}") from error
+    protocol = make()
+    transport = Transport(outgoing, protocol)
+    if codec is not None:
+        transport.start_tls(codec)
+    transport.start()
+    return protocol
+
+
+async def _shake_hands(connected: socket.socket, codec: TlsCodec) -> None:
+    """Complete the handshake, or close the socket.  Raises OSError."""
+    loop, received = asyncio.get_running_loop(), b""
+    with ExitStack() as failed:
+        failed.enter_context(connected)
+        while True:
+            codec.decrypt(received)
+            await loop.sock_sendall(connected, codec.encrypt(b""))
+            if codec.is_ready:
+                break
+            if codec.has_ended or not (received := await loop.sock_recv(connected, READ_BYTES)):
+                raise ConnectionResetError
+        failed.pop_all()
 
 
 def request_head(
@@ -115,11 +135,11 @@ def request_head(
     return "\r\n".join(lines).encode("utf-8", "replace")
 
 
-class _Exchange(asyncio.Protocol):
+class _Exchange(Receiver):
     """A connection that carries one request at a time."""
 
     def __init__(self) -> None:
-        self.transport: asyncio.Transport | None = None
+        self.transport: Transport | None = None
         self._reader = ResponseReader()
         self._body: list[bytes] = []
         self._size_bytes = 0
@@ -156,8 +176,7 @@ class _Exchange(asyncio.Protocol):
             self.transport.abort()
 
     @override
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport), transport
+    def connection_made(self, transport: Transport) -> None:
         self.transport = transport
         self._follows_handshake = transport.get_extra_info("ssl_object") is not None
 
@@ -176,10 +195,6 @@ class _Exchange(asyncio.Protocol):
         self._body.append(piece)
         if self._reader.done:
             self._succeed()
-
-    @override
-    def eof_received(self) -> bool:
-        return False
 
     @override
     def connection_lost(self, exc: Exception | None) -> None:
@@ -248,7 +263,7 @@ class PeerClient:
         self._idle: dict[str, list[_Exchange]] = {}
         self._is_closed = False
 
-    async def dial[P: asyncio.BaseProtocol](self, url: str, make: Callable[[], P]) -> P:
+    async def dial[P: Receiver](self, url: str, make: Callable[[], P]) -> P:
         """Connect a new protocol to the peer at *url*."""
         return await dial(url, make, self._tls, self._dial_timeout_s, self._local_address, self.proxies)
 

@@ -17,6 +17,7 @@ from actcd.net.http1.chunks import BodyFault
 from actcd.net.http1.response_reader import ResponseReader
 from actcd.net.rafthttp.client import ANSWER_BYTES_MAX, Answer
 from actcd.net.rafthttp.headers import PIPELINING
+from actcd.net.transport import Receiver, Transport
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -30,7 +31,7 @@ SLOW_S: Final = 0.2
 """A connection is busy if DEPTH requests wait on it, or if it has had no response for this long."""
 
 
-class PipelinedConnection(asyncio.Protocol):
+class PipelinedConnection(Receiver):
     """Accepts requests before it is connected. It closes if a response takes longer than *timeout_s*."""
 
     def __init__(self, timeout_s: float, changed: Callable[[], None], failed: Callable[[], None]) -> None:
@@ -42,7 +43,7 @@ class PipelinedConnection(asyncio.Protocol):
         self._waiting: deque[Then] = deque()
         self._timeout_s = timeout_s
         self._loop = asyncio.get_running_loop()
-        self._transport: asyncio.Transport | None = None
+        self._transport: Transport | None = None
         self._unsent: list[bytes] = []
         self._reader = ResponseReader()
         self._body = bytearray()
@@ -77,8 +78,7 @@ class PipelinedConnection(asyncio.Protocol):
             self._waiting.popleft()(None)
 
     @override
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport), transport
+    def connection_made(self, transport: Transport) -> None:
         self._transport = transport
         if self.is_closed:
             transport.abort()

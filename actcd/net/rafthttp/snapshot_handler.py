@@ -15,6 +15,7 @@ from actcd.net.http1.body import BodyReader
 from actcd.net.http1.chunks import BodyFault
 from actcd.net.http1.status_lines import PHRASES
 from actcd.net.rafthttp.stream_codec import MessageDecoder
+from actcd.net.transport import Receiver, Transport
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -44,7 +45,7 @@ class Sink(Protocol):
         """Remove the incomplete file; the rest will not arrive."""
 
 
-class SnapshotHandler(asyncio.Protocol):
+class SnapshotHandler(Receiver):
     """The connection of one snapshot, from the body of its request to the response."""
 
     def __init__(
@@ -67,13 +68,12 @@ class SnapshotHandler(asyncio.Protocol):
         self._sink: Sink | None = None
         self._unsynced_bytes = 0
         self._closed = False
-        self._transport: asyncio.Transport | None = None
+        self._transport: Transport | None = None
         self._loop = asyncio.get_running_loop()
         self._deadline: asyncio.TimerHandle | None = None
 
     @override
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport), transport
+    def connection_made(self, transport: Transport) -> None:
         self._transport = transport
         self._wait()
         try:
@@ -99,7 +99,7 @@ class SnapshotHandler(asyncio.Protocol):
 
     @override
     def eof_received(self) -> bool:
-        return self._closed and self._transport is not None and self._transport.can_write_eof()  # not with TLS
+        return self._closed
 
     @override
     def connection_lost(self, exc: Exception | None) -> None:
@@ -109,8 +109,6 @@ class SnapshotHandler(asyncio.Protocol):
     def answer(self, status: HTTPStatus, text: str) -> None:
         """Send a response with *status* and *text*, and close the connection.  Later responses are dropped."""
         transport = self._transport
-        if self._closed and transport is None:
-            return
         self._end()
         if transport is None or transport.is_closing():
             return
@@ -119,7 +117,9 @@ class SnapshotHandler(asyncio.Protocol):
         if body:
             lines.append(f"Content-Length: {len(body)}")
         transport.write("\r\n".join([*lines, "Connection: close", "", ""]).encode() + body)
-        transport.close()
+        transport.write_eof()  # a close with unread input would reset the connection, and could lose the response
+        transport.resume_reading()
+        self._wait()
 
     def _take(self, piece: bytes) -> None:
         if self._sink is not None:

@@ -16,6 +16,7 @@ from actcd.core.secret import shown_beginning
 from actcd.net.http1.chunks import BodyFault, chunk
 from actcd.net.http1.response_reader import ResponseReader
 from actcd.net.rafthttp.causes import cause_of
+from actcd.net.transport import Receiver, Transport
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -29,15 +30,13 @@ UNSENT_BYTES_MAX: Final = 64 << 20
 PIECE_BYTES: Final = 128 << 10
 """Larger batches are written in pieces of this size, so that their progress on a thin link can be seen."""
 
-READ_BYTES: Final = 256 << 10
-
 REFUSAL_BYTES_MAX: Final = 4096
 """Longest text of a rejection that is kept."""
 
 _OK: Final = int(HTTPStatus.OK)
 
 
-class IncomingStream(asyncio.BufferedProtocol):
+class IncomingStream(Receiver):
     """Receives the messages of one peer."""
 
     def __init__(self, request: bytes, decoder: FrameDecoder, receive: Callable[[Sequence[Message]], None]) -> None:
@@ -52,9 +51,8 @@ class IncomingStream(asyncio.BufferedProtocol):
         self._decoder = decoder
         self._receive = receive
         self._reader = ResponseReader()
-        self._buffer = memoryview(bytearray(READ_BYTES))
         self._refusal = b""
-        self._transport: asyncio.Transport | None = None
+        self._transport: Transport | None = None
 
     @property
     def status(self) -> int:
@@ -86,22 +84,16 @@ class IncomingStream(asyncio.BufferedProtocol):
             self._transport.resume_reading()
 
     @override
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport), transport
+    def connection_made(self, transport: Transport) -> None:
         self._transport = transport
         transport.write(self._request)
 
     @override
-    def get_buffer(self, sizehint: int) -> memoryview:
-        del sizehint
-        return self._buffer
-
-    @override
-    def buffer_updated(self, nbytes: int) -> None:
-        self.received_bytes += nbytes
+    def data_received(self, data: bytes) -> None:
+        self.received_bytes += len(data)
         had_head = self._reader.status != 0
         try:
-            body = self._reader.feed(self._buffer[:nbytes].tobytes())
+            body = self._reader.feed(data)
             if not self._reader.status:
                 return
             if self._reader.status == _OK:
@@ -120,17 +112,13 @@ class IncomingStream(asyncio.BufferedProtocol):
             self.close("the peer ended the stream")
 
     @override
-    def eof_received(self) -> bool:
-        return False
-
-    @override
     def connection_lost(self, exc: Exception | None) -> None:
         self.fault = self.fault or cause_of(exc)
         self.opened.set()
         self.closed.set()
 
 
-class OutgoingStream(asyncio.Protocol):
+class OutgoingStream(Receiver):
     """Sends messages to one peer."""
 
     def __init__(
@@ -140,7 +128,7 @@ class OutgoingStream(asyncio.Protocol):
         self._headers = headers
         self._encoder = encoder
         self._on_lost = on_lost
-        self._transport: asyncio.Transport | None = None
+        self._transport: Transport | None = None
         self._stalled_since_s: float | None = None
         """Since when the transport has accepted no piece; None while it does."""
         self._pieces: deque[bytes] = deque()
@@ -170,22 +158,17 @@ class OutgoingStream(asyncio.Protocol):
             self._transport.abort()
 
     @override
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport), transport
+    def connection_made(self, transport: Transport) -> None:
         self._transport = transport
-        transport.set_write_buffer_limits(PIECE_BYTES // 2)
+        transport.set_write_buffer_limits(PIECE_BYTES // 2, PIECE_BYTES // 8)
         lines = ["HTTP/1.1 200 OK", *(f"{name}: {value}" for name, value in self._headers)]
         lines += ["Transfer-Encoding: chunked", "", ""]
         transport.write("\r\n".join(lines).encode())
 
     def data_received(self, data: bytes) -> None:
-        """Close the connection: a peer sends nothing after its request.  Called by asyncio."""
+        """Close the connection: a peer sends nothing after its request.  Called by the transport."""
         if data:
             self.close()
-
-    @override
-    def eof_received(self) -> bool:
-        return False
 
     @override
     def connection_lost(self, exc: Exception | None) -> None:
@@ -201,7 +184,7 @@ class OutgoingStream(asyncio.Protocol):
         self._stalled_since_s = None
         self._loop.call_soon(self._write_pieces)
 
-    def _write(self, transport: asyncio.Transport, data: bytes) -> None:
+    def _write(self, transport: Transport, data: bytes) -> None:
         self.sent_bytes += len(data)
         if 0 < len(data) <= PIECE_BYTES and not self._unsent_bytes and self._stalled_since_s is None:
             transport.write(chunk(data))

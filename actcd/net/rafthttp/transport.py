@@ -19,7 +19,6 @@ from actcd.net.rafthttp.peer import Peer, StreamKind
 from actcd.net.rafthttp.snapshot_handler import SnapshotHandler
 
 if TYPE_CHECKING:
-    import asyncio
     from collections.abc import Callable, Collection, Mapping, Sequence
 
     from actcd.core.raft.messages import Message
@@ -27,6 +26,7 @@ if TYPE_CHECKING:
     from actcd.net.rafthttp.client import PeerClient
     from actcd.net.rafthttp.snapshot_handler import Sink
     from actcd.net.rpc import HttpRequest, HttpResponder
+    from actcd.net.transport import Receiver
 
 STREAM_PREFIX: Final = "/raft/stream/"
 UNKNOWN_SENDERS_MAX: Final = 16
@@ -169,7 +169,7 @@ class RaftTransport:
 
     # -- requests from peers -------------------------------------------------------------------------------------------
 
-    def take_over(self, head: Head) -> asyncio.Protocol | None:
+    def take_over(self, head: Head) -> Receiver | None:
         """Return the protocol for a connection that requests a stream or uploads a snapshot (see TakeOver)."""
         if "origin" in head.headers:  # from a web page, which the listener's handler refuses
             return None

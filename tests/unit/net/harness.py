@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import structlog
@@ -13,6 +12,7 @@ from actcd.net.http2.connection import Http2Connection
 from actcd.net.rpc import Call, HttpHandler, Limits, Routes, Status, Stream
 from actcd.net.server_state import ServerState
 from actcd.net.timer_wheel import Timer, TimerWheel
+from actcd.net.transport import Transport
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -27,11 +27,11 @@ GRPC_HEADERS = [
 ]
 
 
-class FakeTransport(asyncio.Transport):
+class FakeTransport(Transport):
     """Records written bytes. Tests set how many of them are still buffered."""
 
     def __init__(self) -> None:
-        super().__init__({"peername": ("192.0.2.1", 4321)})
+        self._info = {"peername": ("192.0.2.1", 4321)}
         self.written = bytearray()
         self.writes = 0
         self._reading = True
@@ -54,9 +54,6 @@ class FakeTransport(asyncio.Transport):
 
     def is_closing(self) -> bool:
         return self._closing
-
-    def can_write_eof(self) -> bool:
-        return True
 
     def write_eof(self) -> None:
         self.sent_eof = True

@@ -10,21 +10,21 @@ import structlog
 
 from actcd.net.listener import NativeListener
 from actcd.net.rpc import Limits, Routes
+from actcd.net.transport import Receiver, Transport
 
 if TYPE_CHECKING:
     from actcd.net.http1.parser import Head
     from actcd.net.rpc import HttpRequest, HttpResponder
 
 
-class Echo(asyncio.Protocol):
+class Echo(Receiver):
     """Sends the path of its request, then echoes its input in upper case."""
 
     def __init__(self, path: str) -> None:
         self._path = path
-        self._transport: asyncio.Transport | None = None
+        self._transport: Transport | None = None
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport)
+    def connection_made(self, transport: Transport) -> None:
         self._transport = transport
         transport.write(self._path.encode() + b"|")
 
@@ -35,7 +35,7 @@ class Echo(asyncio.Protocol):
             self._transport.close()
 
 
-def take_over(head: Head) -> asyncio.Protocol | None:
+def take_over(head: Head) -> Receiver | None:
     """Take over requests below /taken."""
     return Echo(head.path) if head.path.startswith("/taken") else None
 

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, assert_never
 
 from actcd.client.drivers.aio import now
 from actcd.client.outcome import Outcome, WireError
-from actcd.net.event_loop import drop_tracebacks
 from actcd.net.rpc import OK, Code, Status
+from actcd.net.supervision import drop_tracebacks
 from actcd.proxy.grpcproxy.errors import NO_CONNECTION, may_ask_another
 from actcd.proxy.grpcproxy.messages import (
     HalfClose,

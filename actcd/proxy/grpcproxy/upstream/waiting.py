@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from actcd.client.drivers.aio import now
 from actcd.client.methods import PROBE
 from actcd.client.outcome import Outcome, WireError
-from actcd.net.event_loop import drop_tracebacks
+from actcd.net.supervision import drop_tracebacks
 from actcd.proxy.grpcproxy.errors import NO_CONNECTION
 from actcd.proxy.grpcproxy.upstream.connections import CONNECT_TIMEOUT_S
 from actcd.proxy.grpcproxy.upstream.link import DEADLINE_EXCEEDED, Link

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 from email.utils import formatdate
 from urllib.parse import urlsplit
@@ -10,7 +9,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from actcd.net.fair_queue import READ_AHEAD_BYTES_MAX
-from actcd.net.http1.connection import IDLE_TIMEOUT_S, Http1Connection
+from actcd.net.http1.connection import IDLE_TIMEOUT_S
 from actcd.net.http1.parser import FIELDS_MAX, HttpFaultError, RequestParser
 from actcd.net.http1.response import encode_head
 from actcd.net.http2 import frames
@@ -292,14 +291,6 @@ def test_half_closed_client_gets_its_answer() -> None:
     assert not Browser().connection.eof_received()
 
 
-def test_half_of_a_tls_connection_is_not_kept() -> None:
-    browser = Browser()
-    browser.transport.get_extra_info = {"peername": ("192.0.2.1", 4321), "ssl_object": object()}.get
-    browser.connection = Http1Connection(browser.world.commons, browser.transport)
-    browser.ask(b"GET /hold HTTP/1.1\r\nHost: h\r\n\r\n")
-    assert not browser.connection.eof_received()
-
-
 def test_slow_reader_is_not_read() -> None:
     """A client that does not read its responses gets no further ones."""
     browser = Browser()
@@ -384,13 +375,11 @@ class SwitchingTransport(FakeTransport):
     """Passes bytes to the current protocol, as asyncio does."""
 
     def set_protocol(self, protocol: object) -> None:
-        assert isinstance(protocol, asyncio.BufferedProtocol)
         self._protocol = protocol
 
     def deliver(self, chunk: bytes) -> None:
         if chunk:
-            memoryview(self._protocol.get_buffer(-1))[: len(chunk)] = chunk
-            self._protocol.buffer_updated(len(chunk))
+            self._protocol.data_received(chunk)
 
 
 def test_silent_and_superfluous_connections() -> None:

@@ -19,6 +19,7 @@ from actcd.net.rafthttp.client import PeerClient, PeerUnreachable, dial
 from actcd.net.rafthttp.headers import Identity
 from actcd.net.rafthttp.transport import RaftTransport, TransportEnv
 from actcd.net.tls.context import ClientTls, TlsFiles
+from actcd.net.transport import Receiver, Transport
 from tests.support.linux import needs_linux
 from tests.support.pki import Authority
 
@@ -251,18 +252,18 @@ class Active(Silent):
         pass
 
 
-class Ending(asyncio.Protocol):
+class Ending(Receiver):
     """A connection whose end can be awaited."""
 
     def __init__(self) -> None:
         self.ended = asyncio.get_running_loop().create_future()
 
 
-class Closing(asyncio.Protocol):
+class Closing(Receiver):
     """A connection that is closed immediately."""
 
     def __init__(self) -> None:
         self.closed = asyncio.get_running_loop().create_future()
 
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+    def connection_made(self, transport: Transport) -> None:
         transport.close()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import socket
 from http import HTTPStatus
 from itertools import combinations
 
@@ -20,6 +21,7 @@ from actcd.net.rafthttp.headers import CLUSTER_ID_MISMATCH, INCOMPATIBLE_VERSION
 from actcd.net.rafthttp.messages import EntryEncoder
 from actcd.net.rafthttp.snapshot_handler import UNSYNCED_BYTES_MAX, SnapshotHandler
 from actcd.net.rafthttp.stream_codec import MessageEncoder
+from actcd.net.transport import Transport
 
 SELF = Identity(0xC1, 0xA1, ("http://127.0.0.1:2380",), "3.5.21", "3.0.0")
 
@@ -131,11 +133,10 @@ class KeptInMemory:
         self.end = "discarded"
 
 
-class Wire(asyncio.Transport):
+class Wire(Transport):
     """A transport that records written bytes."""
 
     def __init__(self) -> None:
-        super().__init__()
         self.written = b""
         self.closed = self.paused = False
 
@@ -148,7 +149,7 @@ class Wire(asyncio.Transport):
     def write(self, data: bytes | bytearray | memoryview[int]) -> None:
         self.written += bytes(data)
 
-    def close(self) -> None:
+    def write_eof(self) -> None:
         self.closed = True
 
     def abort(self) -> None:
@@ -212,6 +213,23 @@ def test_a_large_snapshot_waits_for_the_disk_between_its_parts() -> None:
             assert not wire.paused
 
     asyncio.run(receive())
+
+
+def test_a_sender_that_goes_on_uploading_gets_the_rejection():
+    async def reject():
+        loop, (own, other) = asyncio.get_running_loop(), socket.socketpair()
+        head = Head("POST", "/raft/snapshot", "", "1.1", {"transfer-encoding": "chunked"}, keep_alive=True)
+        transport = Transport(own, SnapshotHandler(head, (), None, None, 30.0))
+        transport.start()
+        with other:
+            other.setblocking(False)
+            await loop.sock_sendall(other, chunk(b"\xff" * (4 << 20)))
+            response = await loop.sock_recv(other, 1000)
+        while own.fileno() >= 0:  # noqa: ASYNC110 - the transport has no event
+            await asyncio.sleep(0)
+        return response
+
+    assert asyncio.run(asyncio.wait_for(reject(), 20)).startswith(b"HTTP/1.1 400 ")
 
 
 def test_a_snapshot_that_breaks_off_is_thrown_away() -> None:

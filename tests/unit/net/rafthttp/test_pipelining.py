@@ -11,6 +11,7 @@ from actcd.net.rafthttp.messages import EntryEncoder
 from actcd.net.rafthttp.pipelining import CONNECTIONS_MAX, SLOW_S, PipelinedRequests
 from actcd.net.rafthttp.stream_codec import MessageEncoder
 from actcd.net.rafthttp.streams import OutgoingStream
+from actcd.net.transport import Transport
 
 RESPONSES = (
     b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\none"
@@ -34,7 +35,7 @@ class Loop(asyncio.SelectorEventLoop):
         return self.run_until_complete(run())
 
 
-class Wire(asyncio.Transport):
+class Wire(Transport):
     """A transport that is full after each write."""
 
     def __init__(self, protocol):

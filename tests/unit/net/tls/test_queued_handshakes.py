@@ -20,7 +20,7 @@ def queued_handshake():
 
 def test_a_client_that_gives_up_costs_no_handshake():
     connection, transport = queued_handshake()
-    assert transport.is_reading()  # so asyncio sees the end, and closes
+    assert transport.is_reading()  # so it sees the end, and closes
     transport.close()
     connection.proceed()
     assert not transport.written

@@ -23,6 +23,7 @@ from actcd.net.listener import NativeListener
 from actcd.net.rpc import Call, HttpRequest, HttpResponder, Limits, Routes
 from actcd.net.tls import handshake as door
 from actcd.net.tls.certificates import client_addresses
+from actcd.net.tls.codec import TlsCodec
 from actcd.net.tls.context import ClientTls, ServerTls, TlsConfigurationError, TlsFiles, trusting_context
 from actcd.net.tls.handshake import NOT_TLS, TlsPolicy
 from tests.support.linux import needs_linux
@@ -537,7 +538,7 @@ def test_garbage_affects_only_its_own_connection(pki: Pki) -> None:
     asyncio.run(run())
 
 
-def test_connections_share_one_read_buffer(pki: Pki) -> None:
+def test_a_handshake_has_no_read_buffer_of_its_own(pki: Pki) -> None:
     async def run() -> int:
         async with Served(pki.files()) as served:
             before_bytes = tracemalloc.get_traced_memory()[0]
@@ -556,6 +557,32 @@ def test_connections_share_one_read_buffer(pki: Pki) -> None:
         assert min(asyncio.run(run()) for _ in range(2)) < 64 << 10
     finally:
         tracemalloc.stop()
+
+
+@pytest.mark.parametrize("announces_end", [False, True])
+def test_a_request_between_the_handshake_and_the_end_of_the_input_is_answered(pki, announces_end):
+    """All three arrive in one read."""
+
+    def ask(port):
+        tls = TlsCodec(pki.context(pki.client), "localhost")
+        with socket.create_connection(("127.0.0.1", port), timeout=30) as client:
+            response = tls.decrypt(b"")
+            while not tls.is_ready:
+                client.sendall(tls.encrypt(b""))
+                tls.decrypt(client.recv(1 << 16))
+            client.sendall(tls.encrypt(b"GET / HTTP/1.1\r\nHost: h\r\n\r\n") + (tls.end() if announces_end else b""))
+            if not announces_end:
+                client.shutdown(socket.SHUT_WR)
+            while data := client.recv(1 << 16):
+                response += tls.decrypt(data)
+        assert tls.has_ended
+        return response
+
+    async def run():
+        async with Served(pki.files()) as served:
+            return await asyncio.to_thread(ask, served.port)
+
+    assert asyncio.run(run()).endswith(b"True client")
 
 
 def test_unfinished_handshakes_are_bounded(pki: Pki, monkeypatch: pytest.MonkeyPatch) -> None:
