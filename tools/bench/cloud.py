@@ -32,6 +32,7 @@ from tools.bench.rows import PUT, SECONDS_MIN, Bench, Row
 SYNCS_MS: Final = (2, 10)
 ROUND_TRIP_S: Final = 0.001
 CROWD: Final = (h2load.Clients(34, 10), h2load.Clients(33, 10), h2load.Clients(33, 10))
+FLEET: Final = (h2load.Clients(334, 1), h2load.Clients(333, 1), h2load.Clients(333, 1))
 PROBES_COUNT: Final = 40
 CONTROL_PORT, HTTP_PORT = 2381, 2382
 
@@ -41,11 +42,13 @@ LONE_TIME: Final = "3 members, syncs of {} ms, lone put: CPU time of all members
 PUTS: Final = "3 members, syncs of {} ms, put, 1,000 clients"
 LEADER_TIME: Final = f"{PUTS}: leader's CPU time"
 READS: Final = "3 members, linearizable range, 1,000 clients"
+FLEET_PUTS: Final = f"3 members, syncs of {SYNCS_MS[-1]} ms, put, 1,000 connections"
+FLEET_READS: Final = "3 members, linearizable range, 1,000 connections"
 UNITS: Final[Mapping[str, str]] = {
     name.format(sync_ms): unit
     for sync_ms in SYNCS_MS
     for name, unit in {FLOOR: "ms", LONE_PUT: "ms", LONE_TIME: "us", PUTS: "/s", LEADER_TIME: "us"}.items()
-} | {READS: "/s"}
+} | dict.fromkeys((READS, FLEET_PUTS, FLEET_READS), "/s")
 
 _ROUND_TRIP: Final = """
 import socket, statistics, sys, timeit
@@ -115,9 +118,11 @@ def _floor_ms(member: Member, other: Member) -> float:
     return statistics.median(syncs_ms) + float(subprocess.check_output(probe))
 
 
-def _crowd_per_s(members: Sequence[Member], method: str, request: Message, seconds: float) -> float:
+def _crowd_per_s(
+    members: Sequence[Member], method: str, request: Message, seconds: float, crowd: Sequence[h2load.Clients] = CROWD
+) -> float:
     with ThreadPoolExecutor(len(members)) as pool:
-        runs = pool.map(lambda member, clients: member.drive(method, request, clients, seconds), members, CROWD)
+        runs = pool.map(lambda member, clients: member.drive(method, request, clients, seconds), members, crowd)
     return sum(run.requests_per_s for run in runs)
 
 
@@ -142,7 +147,10 @@ def _figures(members: Sequence[Member], seconds: float) -> Iterator[float]:
             raise SystemExit(f"cloud: {per_s * seconds:.0f} answers, but {written_count} new revisions")
         yield per_s
         yield (processor_s(leader.pid) - used_s) / written_count * 1e6
-    yield _crowd_per_s(members, "KV/Range", rpc_pb2.RangeRequest(key=PUT.key), seconds)
+    read = rpc_pb2.RangeRequest(key=PUT.key)
+    yield _crowd_per_s(members, "KV/Range", read, seconds)
+    yield _crowd_per_s(members, "KV/Put", PUT, seconds, FLEET)
+    yield _crowd_per_s(members, "KV/Range", read, seconds, FLEET)
 
 
 def main(folder: Path, seconds: float, command: Sequence[str]) -> None:

@@ -17,6 +17,8 @@ from typing import Final
 from google.protobuf.message import Message
 
 WARM_UP_MS: Final = 500
+CONNECTION_MS: Final = 20
+"""Warm-up for each connection with TLS, if that is longer, so that the handshakes are not measured."""
 RUN_TIMEOUT_S: Final = 120.0
 
 
@@ -68,7 +70,8 @@ def run(
     """Send *request* to *method* repeatedly for *seconds*.  Exits if any call fails."""
     log_path = directory / "h2load.log"
     log_path.unlink(missing_ok=True)
-    options = [f"--duration={seconds * 1000:.0f}ms", f"--warm-up-time={WARM_UP_MS}ms", f"--log-file={log_path}"]
+    warm_up_ms = max(WARM_UP_MS, clients.connections * CONNECTION_MS if scheme == "https" else 0)
+    options = [f"--duration={seconds * 1000:.0f}ms", f"--warm-up-time={warm_up_ms}ms", f"--log-file={log_path}"]
     done_count = call(f"{scheme}://{endpoint}", method, request, clients, options, directory, seconds)
     latencies_ms = sorted(int(line.split()[2]) / 1000 for line in log_path.read_text().splitlines())
     return Run(
@@ -109,7 +112,7 @@ def post(url: str, body: bytes, options: list[str], directory: Path, seconds: fl
     counts = re.search(r"requests: .* (\d+) done, (\d+) succeeded, (\d+) failed, (\d+) errored, (\d+) timeout", report)
     data_bytes = re.search(r"\((\d+)\) data", report)
     if done.returncode != 0 or counts is None or data_bytes is None:
-        raise SystemExit(f"h2load failed on {url}:\n{report}\n{done.stderr}")
+        raise SystemExit(f"h2load failed on {url} with the code {done.returncode}:\n{report}\n{done.stderr}")
     done_count, succeeded_count, *bad_counts = (int(count) for count in counts.groups())
     if done_count == 0 or any(bad_counts) or succeeded_count != done_count:
         raise SystemExit(f"{url}: {done_count} done, {succeeded_count} succeeded:\n{report}")
