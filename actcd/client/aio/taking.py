@@ -16,7 +16,7 @@ from actcd.client.aio.tenure import process_name
 from actcd.client.drivers.blocks import entering, watched_exit
 from actcd.client.errors import Closed, EtcdError, LeaseLost, LeaseNotFound, NoSpace, OutcomeUnknown
 from actcd.client.items import decode, item_of, name_of
-from actcd.client.queues.entries import Record, State, first_of, state_after, success_in
+from actcd.client.queues.entries import Record, State, first_of, state_after, success_in, withdrawal
 from actcd.client.queues.jobs import Attempt, Job, Taken
 from actcd.proto import rpc_pb2 as rpc
 
@@ -128,8 +128,10 @@ class AsyncTaking[J: Job | None]:
         lease = self._lease = self._connections.lease(self._terms.ttl, on_lost and partial(_tell, attempt, on_lost))
         lease._end_when_dropped()
         await lease._borrow()
-        lease._set_last_request(first_of([entry.giving_back(lease.id) for entry in entries]))
-        request = first_of([entry.taking(holder, lease.id) for entry in entries])
+        fence = self._layout.fence(lease.id)
+        lease._set_last_request(withdrawal(entries, lease.id, fence))
+        self._connections.check_open()  # checked afterwards, because close() may have found no last request
+        request = first_of([entry.taking(holder, lease.id, fence) for entry in entries])
         answer = await self._connections.txn(request, repeatable=False)
         if (success := success_in(answer)) is None:
             lease._give_back()

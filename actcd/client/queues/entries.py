@@ -114,9 +114,10 @@ class Entry(NamedTuple):
         record = self.record.ended()
         return Record(record.attempts + 1, holder, record.error)
 
-    def taking(self, holder: str, lease_id: int) -> rpc.TxnRequest:
-        """Return the transaction that begins an attempt.  Its last operation reads the value."""
+    def taking(self, holder: str, lease_id: int, fence: bytes) -> rpc.TxnRequest:
+        """Return the transaction that begins an attempt, unless *fence* exists.  Its last operation reads the value."""
         request = self.change(self.attempt_of(holder), State.HELD, lease_id)
+        request.compare.append(changed_at(fence, 0))
         request.success.add(request_range=rpc.RangeRequest(key=self.keys.value))
         return request
 
@@ -140,6 +141,16 @@ class Entry(NamedTuple):
     def unchanged(self) -> tuple[rpc.Compare, rpc.Compare]:
         """The conditions that no consumer has taken the job since."""
         return changed_at(self.keys.value, self.value_revision), changed_at(self.keys.record, self.record_revision)
+
+
+def withdrawal(entries: Iterable[Entry], lease_id: int, fence: bytes) -> rpc.TxnRequest:
+    """Return the transaction after which taking() one of *entries* with this lease counts no attempt.
+
+    It restores the record if the claim has arrived.  Otherwise it puts *fence*, because the claim could still arrive
+    before the revocation of the lease.
+    """
+    fencing = rpc.TxnRequest(success=[rpc.RequestOp(request_put=rpc.PutRequest(key=fence, lease=lease_id))])
+    return first_of([*(entry.giving_back(lease_id) for entry in entries), fencing])
 
 
 def end_of_failure(keys: JobKeys, *, deletes_value: bool) -> rpc.TxnRequest:

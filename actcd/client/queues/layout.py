@@ -8,6 +8,7 @@ A job's value is written once, and stays at its key until the job is done.  It i
     NAME/~claims/ID      the kind of the claim.  Here claims can be counted, which lets a search skip them
     NAME/~attempts/ID    the record of the attempts, which outlasts the claim
     NAME/~attempts/ID+   shows that the job was paused after the death of its holder
+    NAME/~attempts/xHEX  the fence of lease HEX: no job can be taken with it.  It lasts until that lease is revoked
 
 Both keys of a claim have one lease.  That is the consumer's while the job is held, and one that nobody renews while it
 is paused.  So a consumer's death and the end of a pause are the same event, and no client's clock matters.  Only the
@@ -77,6 +78,10 @@ class Layout(NamedTuple):
         """Return the keys for *job_id*."""
         prefix = self.prefix
         return JobKeys(prefix + job_id, prefix + b"~claims/" + job_id, prefix + b"~attempts/" + job_id)
+
+    def fence(self, lease_id: int) -> bytes:
+        """Return the key that stops a delayed claim with this lease.  It sorts behind all records that are read."""
+        return self.keys(b"x%x" % lease_id).record
 
     def is_id(self, text: bytes) -> bool:
         """Whether *text* has the form of an id."""
