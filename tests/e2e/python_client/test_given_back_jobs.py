@@ -11,6 +11,9 @@ from actcd.client import AsyncClient, Client, Closed, LeaseLost, OutcomeUnknown
 from actcd.client.aio.connections import Connections as AsyncConnections
 from actcd.client.blocking.connections import Connections
 from actcd.client.blocking.lease import Lease
+from actcd.client.blocking.line import Line
+from actcd.client.blocking.renewer import Renewer
+from actcd.client.methods import REPEATABLE_TXN
 from tests.e2e.python_client.queues import fail, finish, is_read
 from tests.e2e.python_client.waiting import TTL_S, WAIT_S, block
 
@@ -147,6 +150,36 @@ def test_a_delayed_claim_of_a_task_counts_no_attempt(other, monkeypatch, end):
     monkeypatch.setattr(AsyncConnections, "txn", unanswered)
     asyncio.run(main())
     assert (claim.has_arrived, records(other)) == (True, [UNTRIED])
+
+
+def test_close_repeats_a_refused_last_request_before_it_revokes(other, monkeypatch):
+    def refused(line, method, payload, **options):
+        return send(line, method, b"\xff" if method is REPEATABLE_TXN else payload, **options)
+
+    send = Line.open
+    monkeypatch.setattr(Line, "open", refused)  # only the requests that close() sends together
+    with suppress(LeaseLost), ExitStack() as blocks, Client(other.endpoints, timeout=WAIT_S) as client:
+        for value in range(3):
+            client.queue("q").put(value)
+            blocks.enter_context(client.queue("q").take(ttl=TTL_S))
+    assert records(other) == [UNTRIED] * 3
+
+
+def test_close_gives_back_the_job_of_a_dropped_block_whose_revocation_has_begun(other, monkeypatch):
+    def slow_in_background(renewer, *arguments):
+        if threading.current_thread() is not threading.main_thread():
+            has_begun.set()
+            assert client._caller.closing.wait(0, WAIT_S)
+        revoke(renewer, *arguments)
+
+    other.queue("q").put("a")
+    has_begun, revoke = threading.Event(), Renewer._revoke
+    monkeypatch.setattr(Renewer, "_revoke", slow_in_background)
+    monkeypatch.setattr("actcd.client.blocking.renewer.POLL_S", 0.01)
+    with Client(other.endpoints, timeout=WAIT_S) as client:
+        client.queue("q").take(ttl=TTL_S).__enter__()  # nothing refers to the block or its job
+        assert has_begun.wait(WAIT_S)
+    assert records(other) == [UNTRIED]
 
 
 @pytest.mark.parametrize("is_answered", [False, True])
