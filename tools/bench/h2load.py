@@ -17,7 +17,7 @@ from typing import Final
 from google.protobuf.message import Message
 
 WARM_UP_MS: Final = 500
-CONNECTION_MS: Final = 20
+CONNECTION_MS: Final = 15
 """Warm-up for each connection with TLS, if that is longer, so that the handshakes are not measured."""
 RUN_TIMEOUT_S: Final = 120.0
 
@@ -90,6 +90,7 @@ def call(
     message = request.SerializeToString()
     options = [
         *options,
+        "--groups=P-256",  # systems prefer different curves, and h2load hangs if a handshake outlasts its run
         f"--clients={clients.connections}",
         f"--max-concurrent-streams={clients.streams}",
         "--header=content-type: application/grpc",
