@@ -170,7 +170,7 @@ class WalActor(NodeActor[WalMessage | Reply | _Flush | _SyncEnded | _Release]):
             case ObserveDiskFull():
                 self._full_disk.add_observer(message.observer)
             case Tick():
-                if self._background is not None:
+                if self._background is not None and self._background.busy:
                     self._background.poll()  # in case the loop missed the end of a sync
                 self._try_again()
                 self._full_disk.tick()
