@@ -11,6 +11,7 @@ revision counts, with which the operator lets the schedule begin.
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple, assert_never, final, override
 
 from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
@@ -134,6 +135,10 @@ class CompactorActor(NodeActor[CompactorMessage]):
                 message.reply_to.tell(Collected(message.round, self._proposals.samples()))
             case _:
                 assert_never(message)
+
+    @override
+    def idle_until_s(self) -> float:
+        return self._next_s if self._attempt is None and not self._is_sparing else -inf
 
     def _note_compacted(self, revision: int) -> None:
         if self._keeps_history and revision == _RELEASING_REVISION:

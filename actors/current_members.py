@@ -37,6 +37,10 @@ class CurrentMembers:
         """Call *then* once this member has applied all committed changes of members, or does not lead."""
         self._check(then, self._clock.monotonic_s() + WAIT_S_MAX)
 
+    @property
+    def is_waiting(self) -> bool:
+        return bool(self._waiting)
+
     def tick(self) -> None:
         waiting, self._waiting = self._waiting, []
         for then, deadline_s in waiting:

@@ -8,6 +8,7 @@ and never change a password.
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING, assert_never, final, override
 
 from actcd.actors.messages.apply import ObserveOutcomes
@@ -104,6 +105,10 @@ class InitialRootActor(NodeActor[InitialRootMessage]):
                 pass  # the next leader or a later tick repeats the question
             case _:
                 assert_never(message)
+
+    @override
+    def idle_until_s(self) -> float:
+        return inf if self._secured.done() else -inf
 
     def _answered(self, status: pb.AuthStatusResponse) -> None:
         if status.enabled:

@@ -6,6 +6,7 @@ its metrics are missing until the next round.
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING, assert_never, final, override
 
 from actcd.actors.messages.common import Reply, Tick
@@ -60,6 +61,10 @@ class MetricsActor(NodeActor[MetricsMessage]):
                 self._sources.append(message.source)
             case _:
                 assert_never(message)
+
+    @override
+    def idle_until_s(self) -> float:
+        return self._ends_s if self._asked else inf
 
     def _begin_round(self) -> None:
         self._asked, self._next = self._next, []

@@ -9,6 +9,7 @@ of a member that joins fails if the cluster has keys of etcd's v2 API.
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING, assert_never, final, override
 
 from actcd.actors.messages.apply import LocalQuery, ObserveOutcomes
@@ -132,6 +133,10 @@ class PublishActor(NodeActor[BootMessage]):
                 message.reply_to.tell(Collected(message.round, self._proposals.samples()))
             case _:
                 assert_never(message)
+
+    @override
+    def idle_until_s(self) -> float:
+        return inf if self._published.done() and self._takes_entries else -inf
 
     def _publish(self) -> None:
         if not self._published.done():

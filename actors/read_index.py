@@ -58,6 +58,10 @@ class ReadIndexQueue[R]:
         return bool(self._round)
 
     @property
+    def is_waiting(self) -> bool:
+        return bool(self._round or self.next or self._confirmed)
+
+    @property
     def next_round(self) -> int:
         """The number of the round for a read that is added now."""
         return self._context + 1

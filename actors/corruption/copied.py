@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.corruption.initial import RETRY_S_MAX
@@ -47,6 +48,10 @@ class CopyCheck:
         """Identifies the received snapshot that is being verified. A newer one resets `_own` and `_equal`."""
         self._own: HashKv | None = None
         self._equal: set[MemberId] = set()
+
+    @property
+    def due_s(self) -> float:
+        return inf if self._due_s is None else self._due_s
 
     def tick(self, now_s: float) -> None:
         if self._due_s is not None and now_s >= self._due_s and self._hashes.voters():

@@ -86,6 +86,10 @@ class Findings:
         self._raise_again_s = self._clock.monotonic_s() + RETRY_S
         self._propose(member)
 
+    @property
+    def is_waiting(self) -> bool:
+        return bool(self._raising)
+
     def tick(self) -> None:
         """Check whether the raised alarms are active."""
         if self._raising:

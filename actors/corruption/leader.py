@@ -6,6 +6,7 @@ Both compare all other members with this one. A check that is under way when the
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.corruption.initial import RETRY_S_MIN
@@ -61,6 +62,10 @@ class LeaderCheck:
         if not role.is_leader:
             self._busy_term = Term(0)
         self._term = role.term if role.is_leader else Term(0)
+
+    @property
+    def due_s(self) -> float:
+        return self._due_s if self._every_s and self._term else inf
 
     def tick(self, now_s: float) -> None:
         """Start the check if it is due."""

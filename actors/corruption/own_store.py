@@ -7,6 +7,7 @@ Clients read data that is derived from the records, while the members' hashes co
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, Final
 
 from actcd.actors.messages.state_questions import PinnedView
@@ -58,6 +59,10 @@ class OwnStoreCheck:
         self._clock = clock
         self._mark_for_rebuild = mark_for_rebuild
         self._busy = False
+
+    @property
+    def due_s(self) -> float:
+        return self._due_s if self._every_s else inf
 
     def tick(self, now_s: float) -> None:
         """Start the check if it is due."""

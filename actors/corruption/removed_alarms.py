@@ -41,12 +41,12 @@ class RemovedAlarms:
         self._raft = raft
         self._proposer = proposer
         self._logger = logger
-        self._due_s = 0.0
+        self.due_s = 0.0
 
     def tick(self, now_s: float, removed: Sequence[MemberId]) -> None:
         """Call it only while there is a leader, and a member that was *removed*."""
-        if now_s >= self._due_s:
-            self._due_s = now_s + CHECK_S
+        if now_s >= self.due_s:
+            self.due_s = now_s + CHECK_S
             self._replies.query(ActiveAlarms(), partial(self._disarm, removed))
 
     def _disarm(self, removed: Sequence[MemberId], alarms: Sequence[tuple[MemberId, int]]) -> None:

@@ -100,6 +100,10 @@ class RevisionCheck:
 
         self._reads.add(begin, self._clock.monotonic_s())
 
+    @property
+    def is_waiting(self) -> bool:
+        return bool(self._left)
+
     def tick(self, now_s: float) -> None:
         """Repeat the comparison with the peers that are left."""
         for member, peer in list(self._left.items()):

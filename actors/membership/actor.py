@@ -7,6 +7,7 @@ of the etcd v3 API, and MoveLeader.
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, assert_never, final, override
 
 from actcd.actors.current_members import CurrentMembers
@@ -146,6 +147,11 @@ class MembershipActor(NodeActor[MembershipMessage]):
                 message.reply_to.tell(Collected(message.round, [*self._changes.samples(), *self._proposals.samples()]))
             case _:
                 assert_never(message)
+
+    @override
+    def idle_until_s(self) -> float:
+        is_waiting = self._current.is_waiting or self._changes.is_waiting or self._transfers.is_waiting
+        return -inf if is_waiting else self._version.due_s
 
     def _accelerate_first_election(self) -> None:
         """Let a cluster that has just started skip most of the timeout before its first election."""

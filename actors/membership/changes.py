@@ -104,6 +104,10 @@ class MemberChanges:
         if request_id in self._pending:
             self._retries.append(lambda: self._propose_again(request_id))
 
+    @property
+    def is_waiting(self) -> bool:
+        return bool(self._retries or self._pending)
+
     def tick(self, now_s: float) -> None:
         retries, self._retries = self._retries, []
         for retry in retries:

@@ -57,6 +57,10 @@ class LeadershipTransfers:
         if self._stops and not self._around.is_voter_connected():
             self._release_stops()
 
+    @property
+    def is_waiting(self) -> bool:
+        return bool(self._moves or self._stops)
+
     def tick(self, now_s: float) -> None:
         for asked, deadline_s in self._moves:
             if deadline_s <= now_s:

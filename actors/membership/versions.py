@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING
 
 from actcd.actors.messages.state_questions import AppliedTerm
@@ -48,15 +49,25 @@ class ClusterVersion:
         if request_id == self._proposed:
             self._proposed = None
 
+    @property
+    def due_s(self) -> float:
+        around = self._around
+        is_checking = around.role.is_leader and (around.cluster.downgrade.enabled or not self._is_settled())
+        return self._schedule.due_s if is_checking else inf
+
     def tick(self, now_s: float) -> None:
         around, cluster = self._around, self._around.cluster
         if self._schedule.begin_check(
             now_s,
             is_leader=around.role.is_leader,
             is_downgrading=cluster.downgrade.enabled,
-            is_settled=len(cluster.members) < 2 and cluster.version == self._release,
+            is_settled=self._is_settled(),
         ):
             around.replies.query(AppliedTerm(), self._ask_members)
+
+    def _is_settled(self) -> bool:
+        cluster = self._around.cluster
+        return len(cluster.members) < 2 and cluster.version == self._release
 
     def _ask_members(self, applied_term: int) -> None:
         around = self._around

@@ -10,6 +10,7 @@ from actcd.core.membership.downgrade import Downgrade
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from actcd.actors.runtime.actor_stats import ActorStats
     from actcd.actors.runtime.address import Address, AnyDelivery
     from actcd.config.schema import Config
     from actcd.core.membership.member import Member
@@ -19,16 +20,24 @@ if TYPE_CHECKING:
 NO_DOWNGRADE = Downgrade()
 
 
+class Idle(NamedTuple):
+    """To the ticker: an actor needs no tick before *until_s*, unless it handles another message."""
+
+    until_s: float
+    load: ActorStats
+    """Counts the actor's messages."""
+
+
 class Tick(NamedTuple):
     """One raft tick has passed.
 
-    Sent to actors registered with the ticker, but never before the previous one was handled.
+    Sent to actors registered with the ticker that are not idle, but never before the previous one was handled.
     """
 
     now_s: float
     """Monotonic seconds."""
-    taken: Address[None] | None = None
-    """Notified when this tick is about to be handled, after which the next one may be sent."""
+    taken: Address[Idle | None] | None = None
+    """Gets None just before this tick is handled, which allows the next one, and perhaps `Idle` afterwards."""
 
 
 class ConfigUpdate(NamedTuple):

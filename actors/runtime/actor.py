@@ -17,16 +17,18 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Callable
 from contextlib import suppress
+from math import inf
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol, Self, cast
 
 import pykka
 from pykka._envelope import Envelope  # Pykka does not export this class
 from pykka.messages import _ActorStop
 
-from actcd.actors.messages.common import Barrier, Tick
+from actcd.actors.messages.common import Barrier, Idle, Tick
 from actcd.actors.runtime.scheduler import Scheduler, unsliced
 
 if TYPE_CHECKING:
+    from actcd.actors.runtime.actor_stats import ActorStats
     from actcd.actors.runtime.address import Address
 
 
@@ -50,6 +52,12 @@ class Mailbox(Protocol):
 
     def empty(self) -> bool:
         """Whether the mailbox is empty."""
+
+
+class _CountingMailbox(Protocol):
+    """The mailbox of a built-in actor. Only these get ticks."""
+
+    load: ActorStats
 
 
 class Dispatcher(Protocol):
@@ -138,6 +146,13 @@ class NodeActor[M](pykka.ThreadingActor):
     def teardown(self) -> None:
         """Clean up after the last message. Runs on the actor's thread."""
 
+    def idle_until_s(self) -> float:
+        """Return the time before which a tick would have no effect in the present state. Called after each tick.
+
+        By default, the actor gets every tick. It must if its sockets or callbacks change its state without a message.
+        """
+        return -inf
+
     def on_start(self) -> None:
         """Run setup. Called by Pykka."""
         self._guard(self.setup)
@@ -151,10 +166,10 @@ class NodeActor[M](pykka.ThreadingActor):
         kind = type(message)
         if kind is StartupProbe:
             return
-        if kind is Tick and message.taken is not None:
-            message.taken.tell(None)
         try:
-            if kind is SchedulerTurn:
+            if kind is Tick and message.taken is not None:
+                self._take_tick(message, message.taken)
+            elif kind is SchedulerTurn:
                 self._dispatcher.scheduler.turn()
             elif kind is Barrier:
                 message.after.send()
@@ -166,6 +181,13 @@ class NodeActor[M](pykka.ThreadingActor):
         except SystemExit as error:  # Pykka would stop all actors of the program
             self._dispatcher.fatal(type(self).__name__, error)
             raise RuntimeError(error) from error
+
+    def _take_tick(self, tick: Any, ticker: Address[Idle | None]) -> None:
+        ticker.tell(None)
+        self.handle(tick)
+        until_s = self.idle_until_s()
+        if until_s > tick.now_s and not any(self._dispatcher.scheduler.counts):  # long work ends without a message
+            ticker.tell(Idle(until_s, cast("_CountingMailbox", self.actor_inbox).load))
 
     def _guard(self, step: Callable[[], None]) -> None:
         try:

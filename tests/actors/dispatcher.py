@@ -13,10 +13,11 @@ from typing import TYPE_CHECKING, Any, Concatenate
 
 import structlog
 
-from actcd.actors.messages.common import Reply
+from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.runtime.actor import Mailbox, deliver, set_up
+from actcd.actors.runtime.actor_stats import ActorStats
 from actcd.actors.runtime.scheduler import Scheduler
-from tests.support.fakes import FakeClock
+from tests.support.fakes import FakeClock, FakeMailbox
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -39,6 +40,7 @@ class TestMailbox(Mailbox):
     def __init__(self, dispatcher: TestDispatcher, actor: NodeActor[Any]) -> None:
         self._dispatcher = dispatcher
         self.actor = actor
+        self.load = ActorStats(type(actor))
         self.queue: deque[Envelope[Any]] = deque()
 
     def put(self, envelope: Envelope[Any], /) -> None:
@@ -118,8 +120,20 @@ class TestDispatcher:
         if isinstance(inbox, SchedulerTurn):
             self.scheduler.turn()
         else:
-            deliver(inbox.actor, inbox.get())
+            self._deliver(inbox.actor, inbox.get())
+            inbox.load.message_count += 1
         return True
+
+    def _deliver(self, actor: NodeActor[Any], envelope: Envelope[Any]) -> None:
+        """Deliver one message. A tick must have no effect on an actor that says it is idle."""
+        message = envelope.message
+        is_idle = type(message) is Tick and message.now_s < actor.idle_until_s()
+        before = self._effects()
+        deliver(actor, envelope)
+        assert not is_idle or self._effects() == before, f"{type(actor).__name__} was idle, but needed {message}"
+
+    def _effects(self) -> tuple[int, ...]:
+        return FakeMailbox.told_count, len(self.order), len(self.log.entries)
 
     def run(self) -> None:
         """Deliver all messages. If an actor crashes, the test fails with its exception."""

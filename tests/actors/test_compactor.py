@@ -109,3 +109,12 @@ def test_rejected_and_unanswered_compactions_are_retried() -> None:
     [overdue] = compactor.look(50)  # there was no response in all that time
     assert decoded(overdue)[1].compaction.revision == 40
     assert len(compactor.dispatcher.logged("failed auto compaction; it is tried again at the next interval")) == 2
+
+
+def test_the_actor_is_idle_until_its_next_check_unless_a_compaction_may_time_out() -> None:
+    compactor = Compactor()
+    compactor.dispatcher.tell(compactor.actor, LEADS)
+    assert not compactor.look(5)
+    assert compactor.actor.idle_until_s() > compactor.dispatcher.clock.now_s
+    assert compactor.look(50)
+    assert compactor.actor.idle_until_s() < compactor.dispatcher.clock.now_s

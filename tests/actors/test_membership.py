@@ -312,6 +312,14 @@ def test_a_transfer_times_out() -> None:
     assert [type(outcome) for outcome in membership.outcomes()] == [TimeoutLeaderTransfer]
 
 
+def test_the_actor_is_not_idle_during_a_transfer() -> None:
+    membership = Membership()
+    membership.pass_time(0.0)
+    assert membership.actor.idle_until_s() > membership.dispatcher.clock.now_s
+    membership.tell(MoveLeader(1, SECOND, membership.asker))
+    assert membership.actor.idle_until_s() < membership.dispatcher.clock.now_s
+
+
 def test_stepping_down_lets_raft_choose_the_successor() -> None:
     """The stop continues when another member leads."""
     membership = Membership()

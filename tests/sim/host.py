@@ -20,10 +20,13 @@ from actcd.actors.messages.common import Tick
 from actcd.actors.peer_transport.actor import PeerTransportActor
 from actcd.actors.runtime import actor as base
 from actcd.actors.runtime.actor import deliver
+from actcd.actors.runtime.actor_stats import ActorStats
 from actcd.actors.runtime.scheduler import Scheduler
 from actcd.actors.serve.actor import ServeActor
+from actcd.daemon.process.ticker import TickListener
 from tests.sim.crash import SimulatedCrash
 from tests.sim.describe import describe
+from tests.sim.schedule import Failure
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
@@ -131,6 +134,7 @@ class SimInbox(base.Mailbox):
     def __init__(self, dispatcher: SimDispatcher, actor: NodeActor[Any]) -> None:
         self.dispatcher = dispatcher
         self._actor = actor
+        self.load = ActorStats(type(actor))
         self._queue: deque[tuple[float, Envelope[Any], float]] = deque()
         """Time of delivery, message and time of sending."""
 
@@ -153,6 +157,7 @@ class SimInbox(base.Mailbox):
         that other threads send before that time.
         """
         schedule, queue = self.dispatcher.host.schedule, self._queue
+        self.dispatcher.host.sent_count += 1
         sent_s = schedule.now_s + schedule.spent_s
         at = len(queue)
         while at and queue[at - 1][2] > max(sent_s, self.dispatcher.free_s):
@@ -197,7 +202,17 @@ class SimInbox(base.Mailbox):
         if type(message) is not Tick:
             host.schedule.note(host.name, f"{type(actor).__name__} {describe(message)}")
         deliver(actor, envelope)
+        self.load.message_count += 1
         host.delivered(actor)
+
+    def expect_no_effect(self, tick: Tick) -> None:
+        """Let the idle actor handle a *tick* that the ticker has skipped.  Fail if it sends or schedules anything."""
+        host = self.dispatcher.host
+        before = host.sent_count, host.schedule.timed_count, sum(self.dispatcher.scheduler.counts)
+        with self.dispatcher:
+            self._actor.handle(tick)
+        if (host.sent_count, host.schedule.timed_count, sum(self.dispatcher.scheduler.counts)) != before:
+            raise Failure(f"{self.load.name} of {host.name} was idle, but needed a tick")
 
 
 class SimNear:
@@ -312,6 +327,7 @@ class SimHost:
         self.clock = clock
         self.alive = True
         self.held_entries = None
+        self.sent_count = 0
         self.actors: list[NodeActor[Any]] = []
         self._random = random
         self._hop_s = hop_s
@@ -405,20 +421,20 @@ class SimHost:
 
 
 class SimTicker:
-    """Ticks in a member's own time, like daemon.ticker: listeners get no tick until they have handled the last one."""
+    """Ticks in a member's own time, like daemon/process/ticker.py, and checks that idle actors miss nothing."""
 
     def __init__(self, host: SimHost, rate: float, period_s: float) -> None:
         self._host = host
         self._rate = rate
         self._period_s = period_s
-        self._listeners: list[tuple[Address[Tick], list[None]]] = []
+        self._listeners: list[TickListener] = []
 
     def start(self) -> None:
         """Start to tick."""
         self._host.schedule.after(self._period_s / self._rate, self._tick)
 
     def listen(self, listener: Address[Tick]) -> None:
-        self._listeners.append((listener, []))
+        self._listeners.append(TickListener(listener))
 
     def after(self, delay_s: float, delivery: AnyDelivery) -> None:
         self._host.schedule.after(delay_s / self._rate, delivery.send)
@@ -427,8 +443,10 @@ class SimTicker:
         if not self._host.alive:
             return
         now_s = self._host.clock.monotonic_s()
-        for listener, untaken in self._listeners:
-            if not untaken:
-                untaken.append(None)
-                listener.tell(Tick(now_s, SimpleNamespace(tell=untaken.remove)))
+        for listener in self._listeners:
+            if listener.is_idle(now_s):
+                inboxes = (actor.actor_inbox for actor in self._host.actors)
+                next(inbox for inbox in inboxes if inbox.load is listener.load).expect_no_effect(Tick(now_s))
+            else:
+                listener.tick(now_s)
         self._host.schedule.after(self._period_s / self._rate, self._tick)

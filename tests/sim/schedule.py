@@ -66,13 +66,13 @@ class Schedule:
         self._random = random
         self._trace = trace
         self._timed: list[tuple[float, int, Callable[[], None]]] = []
-        self._order = 0
+        self.timed_count = 0
         self._waiting: list[Mailbox] = []
 
     def after(self, delay_s: float, act: Callable[[], None]) -> None:
         """Call *act* in *delay_s* seconds."""
-        self._order += 1
-        heapq.heappush(self._timed, (self.now_s + self.spent_s + delay_s, self._order, act))
+        self.timed_count += 1
+        heapq.heappush(self._timed, (self.now_s + self.spent_s + delay_s, self.timed_count, act))
 
     def wait(self, mailbox: Mailbox) -> None:
         """Register *mailbox*, which was empty until now."""

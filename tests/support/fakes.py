@@ -34,6 +34,9 @@ class FakeClock:
 class FakeMailbox:
     """A mailbox that records its messages in order."""
 
+    told_count = 0
+    """The number of messages to all of these mailboxes."""
+
     def __init__(self, journal: list[Any] | None = None) -> None:
         """Several mailboxes may share a *journal* if the order among them matters."""
         self.messages: list[Any] = [] if journal is None else journal
@@ -41,6 +44,7 @@ class FakeMailbox:
     def tell(self, message: Any) -> None:
         """Record *message*."""
         self.messages.append(message)
+        FakeMailbox.told_count += 1
 
     def take(self) -> list[Any]:
         """Return and remove all messages."""

@@ -43,7 +43,7 @@ from actcd.daemon.process.systemd import notify_ready, notify_stopping
 from actcd.daemon.process.ticker import Ticker
 from actcd.daemon.shutdown import close_listeners
 from actcd.daemon.tls.self_signed import SelfSignedError, self_signed
-from actcd.daemon.wiring.environment import Spawner
+from actcd.daemon.wiring.environment import CORE, Spawner
 from actcd.inputs.addresses import split_host_port
 from actcd.net.dns_query import LookupFailed
 from actcd.net.dns_srv import find_clients
@@ -162,7 +162,7 @@ def serve(plan: ProxyPlan, logger: structlog.stdlib.BoundLogger, stop: StopSigna
     except BaseException:
         host.abandon()
         raise
-    ticker.start()
+    ticker.start(host.loop(CORE))
     stop.wakes(host)
     try:
         for front in fronts:

@@ -19,20 +19,20 @@ class VersionSchedule:
 
     def __init__(self, downgrade_check_s: float) -> None:
         self._downgrade_check_s = downgrade_check_s
-        self._due_s = 0.0
+        self.due_s = 0.0
         self._was_downgrading = False
 
     def check_soon(self) -> None:
-        self._due_s = 0.0
+        self.due_s = 0.0
 
     def begin_check(self, now_s: float, *, is_leader: bool, is_downgrading: bool, is_settled: bool) -> bool:
         """Return whether a check begins now. A cluster *is_settled* if it has one member, and that member's version."""
         if is_downgrading and not self._was_downgrading:
-            self._due_s = now_s + self._downgrade_check_s
+            self.due_s = now_s + self._downgrade_check_s
         self._was_downgrading = is_downgrading
-        if not is_leader or (is_settled and not is_downgrading) or now_s < self._due_s:
+        if not is_leader or (is_settled and not is_downgrading) or now_s < self.due_s:
             return False
-        self._due_s = now_s + (self._downgrade_check_s if is_downgrading else VERSIONS_CHECK_S)
+        self.due_s = now_s + (self._downgrade_check_s if is_downgrading else VERSIONS_CHECK_S)
         return True
 
 

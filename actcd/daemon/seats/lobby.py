@@ -13,7 +13,7 @@ from actcd.daemon.listeners.sockets import listen
 from actcd.daemon.process.ticker import Ticker
 from actcd.daemon.shutdown import close_listeners
 from actcd.daemon.tls.load import load_member_tls
-from actcd.daemon.wiring.environment import Spawner
+from actcd.daemon.wiring.environment import Spawner, ticking_loop
 from actcd.services.http.access_control import ListenerRole
 
 if TYPE_CHECKING:
@@ -82,6 +82,6 @@ def lobby(
         )
         reloader = spawner.follow(file, logger.bind(actor="reload"), [seat.process])
         ticker.listen(actor)
-        ticker.start()
+        ticker.start(host.loop(ticking_loop(config)))
         resources.callback(ticker.stop)
         yield reloader

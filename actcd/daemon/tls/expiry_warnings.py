@@ -42,6 +42,10 @@ class CertificateActor(NodeActor[Tick]):
             self._due_s = message.now_s + CHECK_EVERY_S
             warn_of_expiries(self._certificates(), self._clock.wall_s(), self._logger)
 
+    @override
+    def idle_until_s(self) -> float:
+        return self._due_s
+
 
 def warn_of_expiries(certificates: Sequence[Expiry], wall_s: float, logger: BoundLogger) -> None:
     for each in certificates:

@@ -84,7 +84,7 @@ class WatchHub:
         self._due: dict[Watcher, None] = {}
         """The rest of a crowd that was too large for `_resume_all`. Each round resumes some."""
         self._progress_wanted: dict[StreamId, int] = {}
-        self._progress_due_s = inf
+        self.progress_due_s = inf
         """No stream needs a progress notification before this time."""
         self._event_count = 0
 
@@ -140,7 +140,7 @@ class WatchHub:
         """
         assert stream not in self._streams, stream
         self._streams[stream] = WatchStream(progress_interval_s, now_s + progress_interval_s)
-        self._progress_due_s = min(self._progress_due_s, now_s + progress_interval_s)
+        self.progress_due_s = min(self.progress_due_s, now_s + progress_interval_s)
 
     def close_stream(self, stream: StreamId) -> None:
         """Remove a stream and its watchers; `catch_up` continues if they are many. An unknown stream has no effect."""
@@ -298,9 +298,9 @@ class WatchHub:
     def tick(self, now_s: float) -> list[Frame]:
         """Send progress notifications to the watchers that requested them and received nothing for an interval."""
         frames: list[Frame] = []
-        if now_s < self._progress_due_s:
+        if now_s < self.progress_due_s:
             return frames
-        self._progress_due_s = inf
+        self.progress_due_s = inf
         for stream, watching in self._streams.items():
             if watching.progress_due_s <= now_s and stream not in self._blocked:
                 watching.progress_due_s = now_s + watching.progress_interval_s
@@ -309,7 +309,7 @@ class WatchHub:
                     if watcher.quiet and self._is_at(watcher, self._revision):
                         frames.append(Frame(stream, watch_messages.progress(header, watcher.id_field), []))
                     watcher.quiet = watcher.progress_notify
-            self._progress_due_s = min(self._progress_due_s, watching.progress_due_s)
+            self.progress_due_s = min(self.progress_due_s, watching.progress_due_s)
         return frames
 
     def _update_current(self, history: EventHistory) -> None:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import queue
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import pytest
 
 from actcd.actors.runtime.address import Delivery
+from actcd.actors.runtime.loop_dispatcher import LoopDispatcher
 from actcd.daemon.process.system import SystemClock
 from actcd.daemon.process.ticker import Ticker
 from tests.support.fakes import FakeClock
@@ -16,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from actcd.actors.messages.common import Tick
+    from actcd.core.clock import Clock
 
 WAIT_S = 10.0
 PERIOD_S = 0.002
@@ -51,12 +54,24 @@ class Ticks:
         return tick.now_s
 
 
+@contextmanager
+def running(ticker: Ticker, clock: Clock) -> Iterator[LoopDispatcher]:
+    crashes = []
+    dispatcher = LoopDispatcher(lambda *crash: crashes.append(crash), "Ticks", clock.monotonic_s)
+    ticker.start(dispatcher)
+    try:
+        yield dispatcher
+    finally:
+        ticker.stop()
+        dispatcher.close()
+    assert not crashes
+
+
 @pytest.fixture
 def ticker() -> Iterator[Ticker]:
     made = Ticker(SystemClock(), PERIOD_S)
-    made.start()
-    yield made
-    made.stop()
+    with running(made, SystemClock()):
+        yield made
 
 
 def test_ticks_are_repeated_for_every_listener(ticker: Ticker) -> None:
@@ -93,13 +108,13 @@ class Again:
 
 
 def test_very_short_waits_end() -> None:
-    """A wait that has already ended must not last forever, because no tick would follow."""
-    ticker = Ticker(ShortClock(), 1.0)
+    """A wait that has already ended must not last forever, because no other delayed message would follow."""
+    clock = ShortClock()
+    ticker = Ticker(clock, 1.0)
     again = Again(ticker, 20_000)
-    ticker.start()
-    ticker.after(0.0, Delivery(again, 0))
-    assert again.done.get() == 20_000
-    ticker.stop()
+    with running(ticker, clock):
+        ticker.after(0.0, Delivery(again, 0))
+        assert again.done.get() == 20_000
 
 
 def test_there_is_no_second_tick_before_the_first_is_acknowledged(ticker: Ticker) -> None:
@@ -120,13 +135,13 @@ def test_missed_ticks_are_not_repeated() -> None:
     ticker = Ticker(clock, PERIOD_S)
     ticks, asked = Ticks(), Mailbox()
     ticker.listen(ticks)
-    ticker.start()
-    clock.now_s = 10.0
-    assert ticks.take() == 10.0
-    ticker.after(0.0, Delivery(asked, "a round later"))
-    asked.get()
-    assert ticks.queue.empty()
-    ticker.stop()
+    with running(ticker, clock) as dispatcher:
+        clock.now_s = 10.0
+        assert ticks.take() == 10.0
+        for _ in range(3):
+            dispatcher.loop.call_soon_threadsafe(asked.tell, "a turn later")
+            asked.get()
+        assert ticks.queue.empty()
 
 
 def test_messages_are_delivered_when_they_are_due() -> None:
@@ -136,11 +151,21 @@ def test_messages_are_delivered_when_they_are_due() -> None:
     mailbox = Mailbox()
     for delay_s, name in ((3.0, "third"), (1.0, "first"), (1.0, "second"), (9.0, "never")):
         ticker.after(delay_s, Delivery(mailbox, name))
-    ticker.start()
-    clock.now_s = 0.5
-    ticker.after(0.0, Delivery(mailbox, "at once"))
-    assert mailbox.get() == "at once"
-    clock.now_s = 3.0
-    assert [mailbox.get() for _ in range(3)] == ["first", "second", "third"]
-    ticker.stop()
+    with running(ticker, clock):
+        clock.now_s = 0.5
+        ticker.after(0.0, Delivery(mailbox, "at once"))
+        assert mailbox.get() == "at once"
+        clock.now_s = 3.0
+        ticker.after(0.0, Delivery(Mailbox(), "the thread notices the skipped time"))
+        assert [mailbox.get() for _ in range(3)] == ["first", "second", "third"]
     assert mailbox.queue.empty(), "a stop drops later messages"
+
+
+def test_delayed_messages_arrive_while_the_loop_is_stalled() -> None:
+    """The timers of extensions do not depend on a disk that holds up the loop."""
+    ticker, mailbox, stall = Ticker(SystemClock(), PERIOD_S), Mailbox(), Mailbox()
+    with running(ticker, SystemClock()) as dispatcher:
+        dispatcher.loop.call_soon_threadsafe(stall.get)
+        ticker.after(PERIOD_S, Delivery(mailbox, "due"))
+        assert mailbox.get() == "due"
+        stall.tell("over")
