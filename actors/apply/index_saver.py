@@ -6,6 +6,7 @@ The saved index is only a cache. So it takes the space that nothing else needs, 
 from __future__ import annotations
 
 from functools import partial
+from math import inf
 from threading import Event
 from typing import TYPE_CHECKING, Final
 
@@ -54,6 +55,12 @@ class IndexSaver:
         self._must_yield = Event()
         """Set when the space of the running save is needed."""
         self._now_s = self._retry_s = 0.0
+
+    @property
+    def idle_until_s(self) -> float:
+        if self._is_working:
+            return -inf
+        return self._retry_s if self._retry_s > self._now_s else inf
 
     def tick(self, now_s: float, excess_bytes: int) -> None:
         """Save or delete the index, if that is due. The disk has *excess_bytes* more than puts need."""

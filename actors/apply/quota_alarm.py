@@ -36,6 +36,10 @@ class QuotaAlarm:
         self._reads.confirm(result, now_s)
         self.raise_if_due()
 
+    @property
+    def is_waiting(self) -> bool:
+        return self._reads.is_waiting
+
     def tick(self, now_s: float) -> None:
         self._reads.tick(now_s)
         self.raise_if_due()

@@ -110,7 +110,7 @@ class ReportApplied(NamedTuple):
 
 
 class ReportStoreSize(NamedTuple):
-    """Send the size of the store to *reply_to*."""
+    """Send the size of the store to *reply_to*. Unless space *is_scarce*, send it again at each tick after a change."""
 
     reply_to: Address[StoreSizeUpdate]
     is_scarce: bool
