@@ -1,7 +1,8 @@
 """DiskSpaceActor: handles a disk that fills up, and warns before the disk or the quota is full.
 
 On each tick, it measures the free space, and sends the resulting limits to the listeners and the raft core.
-core/alarms/disk_space.py decides on them.
+core/alarms/disk_space.py decides on them. While they cannot change, the actor rests: a tick only reads the free space,
+and ApplyActor and RaftActor report their changes without a question.
 
 A full disk concerns only one member, as long as a majority has space (core/raft/growth.py). So no alarm is raised in
 the cluster's state, which would block writes to all others and remain until an operator clears it. Instead, the
@@ -11,7 +12,7 @@ listeners report it like an alarm while it lasts.
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Final, assert_never, final, override
+from typing import TYPE_CHECKING, Final, NamedTuple, assert_never, final, override
 
 from actcd.actors.messages.apply import ReportStoreSize
 from actcd.actors.messages.common import Reply, Tick
@@ -28,9 +29,10 @@ from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.actors.messages.wal import DropOldSegments, ObserveDiskFull
 from actcd.actors.messages.worker import Work
 from actcd.actors.runtime.actor import Dispatcher, NodeActor
-from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, SCARCE_GROWTH_BYTES
+from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, PLENTY_BYTES, SCARCE_GROWTH_BYTES
 from actcd.core.alarms.space_warning import SpaceWarning
 from actcd.core.metrics import Sample
+from actcd.core.raft import growth
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -38,16 +40,30 @@ if TYPE_CHECKING:
     import structlog
 
     from actcd.actors.runtime.address import Address
-    from actcd.core.alarms.disk_space import DiskSpaceMonitor
+    from actcd.core.alarms.disk_space import DiskSpaceLimits, DiskSpaceMonitor
     from actcd.core.alarms.quota_warning import QuotaWarning
     from actcd.core.clock import Clock
     from actcd.storage.reserve import ReserveFile
+
+DRIFT_BYTES: Final = 32 << 20
+"""A change of the free space by this much ends a rest. It begins only further than this from all limits."""
+
+REST_S_MAX: Final = 5.0
+"""A rest lasts at most this long, so that a deleted reserve is created again."""
 
 _IF_NEARLY_FULL: Final = "wait for a running compaction, delete keys and compact, or provide the missing space"
 _IF_FULL: Final = (
     "provide the missing space. If the other members have room, you can instead shrink the store there, and replace "
     "this member's data"
 )
+
+
+class _Rest(NamedTuple):
+    """The free space of the store's and the log's disk at the start of a rest, and its latest end."""
+
+    free_bytes: int
+    log_free_bytes: int
+    until_s: float
 
 
 @final
@@ -101,6 +117,9 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         self._refuses_for_others = False
         self._reserving = False
         self._is_starting = True
+        self._rest: _Rest | None = None
+        self._may_rest = False
+        """Whether the last questions assumed plenty of space, and the store has not changed since."""
 
     def setup(self) -> None:
         """Subscribe to failures of the log on a full disk, and measure the free space before any client is served."""
@@ -111,14 +130,15 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
     def handle(self, message: SpaceMessage) -> None:
         match message:
             case Tick():
-                self._measure(is_scarce=self._reported.growth_bytes < BOUNDLESS_BYTES)
+                if not self._is_resting():
+                    self._measure(is_scarce=self._reported.growth_bytes < BOUNDLESS_BYTES)
             case StoreSizeUpdate():
-                self._store = message
+                self._follow_store(message)
                 self._warn_of_quota(message.data_bytes)
             case UnappliedEntries():
                 self._update(message)
             case DiskFullUpdate():
-                self._log_failed = message.full
+                self._rest, self._log_failed = None, message.full
                 self._measured_after_failure &= message.full
                 self._log_is_full = self._measured_after_failure
             case Reply():
@@ -152,19 +172,44 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
                 advice="delete keys and compact, or provide the missing space",
             )
 
+    def _is_resting(self) -> bool:
+        rest = self._rest
+        return (
+            rest is not None
+            and self._clock.monotonic_s() < rest.until_s
+            and abs(self._reserve.free_bytes() - rest.free_bytes) < DRIFT_BYTES
+            and abs(self._log_free_bytes() - rest.log_free_bytes) < DRIFT_BYTES
+        )
+
+    def _follow_store(self, store: StoreSizeUpdate) -> None:
+        if store != self._store:
+            self._store, self._may_rest = store, False
+            if self._rest is not None:  # this tick has asked nothing
+                self._rest = None
+                self._raft.tell(ReportUnapplied(self.actor_ref, self._reported.growth_room))
+
+    def _is_far_from_limits(self, space: DiskSpaceLimits, unapplied: UnappliedEntries) -> bool:
+        return (
+            min(space.excess_bytes - PLENTY_BYTES, space.spare_bytes - self._store.needed_bytes) > DRIFT_BYTES
+            and unapplied.majority_growth_room == growth.BOUNDLESS
+            and not (unapplied.size_bytes or self._log_failed or self._store.lacks_space or self._reserving)
+        )
+
     def _measure(self, *, is_scarce: bool) -> None:
+        self._rest, self._may_rest = None, not is_scarce
         # Each actor measures its own part and sends the result back.
         self._apply.tell(ReportStoreSize(self.actor_ref, is_scarce, self._excess_bytes))
         self._raft.tell(ReportUnapplied(self.actor_ref, self._reported.growth_room))
 
     def _update(self, unapplied: UnappliedEntries) -> None:
+        self._rest = None
         measured = None if self._reserving else self._reserve.measure()
         if measured is None:
             return  # the reserve is being resized or deleted, so the free space is changing
         held_bytes, free_bytes = measured
-        log_free_bytes = self._log_free_bytes()
+        now_s, log_free_bytes = self._clock.monotonic_s(), self._log_free_bytes()
         space = self._bounds.update(
-            now_s=self._clock.monotonic_s(),
+            now_s=now_s,
             store_bytes=self._store.files_bytes,
             emptying_bytes=self._store.emptying_bytes,
             rewriting_bytes=self._store.rewriting_bytes,
@@ -195,6 +240,8 @@ class DiskSpaceActor(NodeActor[SpaceMessage]):
         if now != self._reported:
             self._report(now, min(free_bytes, log_free_bytes))
         self._admit(now if unapplied.alone else now.within(unapplied.majority_growth_room))
+        if self._may_rest and self._is_far_from_limits(space, unapplied):
+            self._rest = _Rest(free_bytes, log_free_bytes, now_s + REST_S_MAX)
 
     def _resize_reserve(self, held_bytes: int, size_bytes: int) -> None:
         is_starting, self._is_starting = self._is_starting, False

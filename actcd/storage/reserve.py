@@ -27,6 +27,7 @@ class ReserveFile:
     def __init__(self, path: Path, fs: FileSystem) -> None:
         """Use the file that an earlier process has left at *path*, if any."""
         self._path = path
+        self._folder = path.parent
         self._fs = fs
         self._lock = threading.Lock()
         """Guards the file and changes of can_hold and _size_bytes. Deleting an open file frees no space."""
@@ -58,7 +59,7 @@ class ReserveFile:
 
     def free_bytes(self) -> int:
         """Return the free space on its disk, without the reserve."""
-        return self._fs.free_bytes(self._path.parent)
+        return self._fs.free_bytes(self._folder)
 
     def grow(self, size_bytes: int) -> None:
         """Increase the reserve to *size_bytes*. Without enough space, its size stays the same."""

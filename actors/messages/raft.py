@@ -105,7 +105,10 @@ class QueryRaft(NamedTuple):
 
 
 class ReportUnapplied(NamedTuple):
-    """Send the size of the log's entries that are not in the store yet to *reply_to*."""
+    """Send the size of the log's entries that are not in the store yet to *reply_to*.
+
+    If the room of a majority is boundless now, send the answer again at the first tick at which it is not.
+    """
 
     reply_to: Address[UnappliedEntries]
     growth_room: int

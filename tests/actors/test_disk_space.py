@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from actcd.actors.disk_space import DiskSpaceActor
+from actcd.actors.disk_space import DRIFT_BYTES, REST_S_MAX, DiskSpaceActor
 from actcd.actors.messages.common import Reply, Tick
 from actcd.actors.messages.disk_space import DiskFullUpdate, ObserveDiskSpace, StoreSizeUpdate, UnappliedEntries
 from actcd.actors.messages.metrics import Collect, Collected
@@ -14,7 +14,7 @@ from actcd.actors.messages.raft import LogSpaceUpdate, ReportUnapplied
 from actcd.actors.messages.serve import DiskSpaceUpdate
 from actcd.actors.messages.wal import ObserveDiskFull
 from actcd.actors.messages.worker import Work
-from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, GROWN_PER_BYTE, SHORTAGE_S_MAX, DiskSpaceMonitor
+from actcd.core.alarms.disk_space import BOUNDLESS_BYTES, GROWN_PER_BYTE, PLENTY_BYTES, SHORTAGE_S_MAX, DiskSpaceMonitor
 from actcd.core.alarms.quota_warning import QuotaWarning
 from actcd.core.metrics import Sample
 from actcd.core.raft import growth
@@ -60,6 +60,7 @@ class Disk:
         self.needed_bytes, self.emptying_bytes = -(1 << 40), 0
         self.lacks_space = False
         self.is_published = True
+        self.log_taken_bytes = 0
         self.reserve = ReserveFile(FOLDER / "reserve", self.fs)
         self.fs.capacity_bytes = 1 << 40
         if free_bytes is not None:
@@ -69,7 +70,7 @@ class Disk:
             bounds=DiskSpaceMonitor(100, RESERVE_BYTES),
             quota=QuotaWarning(100 << 30, compacts=False),
             reserve=self.reserve,
-            log_free_bytes=lambda: self.fs.free_bytes(FOLDER),
+            log_free_bytes=lambda: self.fs.free_bytes(FOLDER) - self.log_taken_bytes,
             is_published=lambda: self.is_published,
             wal=self.wal,
             apply=self.apply,
@@ -92,6 +93,14 @@ class Disk:
         self.dispatcher.clock.now_s += after_s
         self.dispatcher.tell(self.actor, Tick(0.0))
         self.answer()
+
+    def rests(self, after_s: float = 0.0) -> bool:
+        """Send a tick, and return whether the actor has asked nothing."""
+        self.dispatcher.clock.now_s += after_s
+        self.dispatcher.tell(self.actor, Tick(0.0))
+        has_asked = bool(self.apply.messages or self.raft.of(ReportUnapplied))
+        self.answer()
+        return not has_asked
 
     def answer(self, *, works: bool = True) -> None:
         """Answer as the raft core and the store, and run the worker's jobs if it *works*."""
@@ -186,6 +195,78 @@ def test_with_enough_space_it_only_creates_the_reserve(disk: Disk) -> None:
     assert disk.reserve.held_bytes == RESERVE_BYTES
     disk.tick()
     assert (disk.listener.take(), disk.raft.take()) == ([], [])
+
+
+@pytest.fixture
+def resting(disk):
+    assert [disk.rests(), disk.rests()] == [False, True]
+    return disk
+
+
+def test_a_sudden_fill_during_a_rest_is_noticed_at_the_next_tick(resting):
+    resting.leave(50)
+    resting.tick()
+    assert resting.listener.take() == [WAITING]
+
+
+@pytest.mark.parametrize("is_log", [False, True])
+@pytest.mark.parametrize("sign", [1, -1])
+def test_a_large_change_of_either_disk_ends_a_rest(resting, sign, is_log):
+    rests = []
+    for change_bytes in (DRIFT_BYTES - 1, 1, 0):
+        resting.log_taken_bytes += sign * change_bytes
+        resting.fs.capacity_bytes += 0 if is_log else sign * change_bytes
+        rests.append(resting.rests())
+    assert rests == [True, False, True]
+
+
+def test_a_reserve_that_is_deleted_during_a_rest_is_created_at_its_end(resting):
+    resting.fs.remove(FOLDER / "reserve")
+    assert [resting.rests(REST_S_MAX - 0.25), resting.rests(0.25)] == [True, False]
+    assert resting.reserve.held_bytes == RESERVE_BYTES
+
+
+@pytest.mark.parametrize("is_plenty", [False, True])
+@pytest.mark.parametrize("more_bytes", [0, 1])
+def test_a_rest_begins_only_where_no_limit_can_be_crossed_unnoticed(disk, is_plenty, more_bytes):
+    """The limits are the space below which writes are counted, and that below which the member warns."""
+    if is_plenty:
+        disk.fs.capacity_bytes = PLENTY_BYTES + DRIFT_BYTES + RESERVE_BYTES + RESERVE_BYTES // 4 + more_bytes
+    else:
+        disk.needed_bytes = disk.fs.free_bytes(FOLDER) - DRIFT_BYTES - more_bytes
+    assert [disk.rests() for _ in range(3)][-1] == bool(more_bytes)
+
+
+@pytest.mark.parametrize(
+    ("name", "value"), [("unapplied_bytes", 1), ("majority_growth_room", growth.BOUNDLESS - 1), ("lacks_space", True)]
+)
+def test_there_is_no_rest_while_writes_wait_or_are_limited(disk, name, value):
+    disk.is_published = False
+    setattr(disk, name, value)
+    assert not any(disk.rests() for _ in range(3))
+
+
+def test_a_store_that_lacks_space_during_a_rest_stops_writes_without_another_tick(resting):
+    resting.dispatcher.tell(resting.actor, StoreSizeUpdate(1, resting.store_bytes, 0, 0, 0, lacks_space=True))
+    resting.answer()
+    assert resting.listener.take() == [DiskSpaceUpdate(0, entries_bytes=0)]
+
+
+def test_a_changed_store_is_asked_again_before_the_next_rest(resting):
+    """Otherwise it would never learn the free space under a steady load."""
+    resting.dispatcher.tell(resting.actor, StoreSizeUpdate(2, resting.store_bytes, 0, 0))
+    resting.answer()
+    assert not resting.rests()
+
+
+def test_a_majority_without_room_ends_a_rest(resting):
+    resting.dispatcher.tell(resting.actor, UnappliedEntries(0, alone=False, majority_growth_room=0))
+    assert (resting.listener.take(), resting.rests()) == ([WAITING], False)
+
+
+def test_a_failure_of_the_log_ends_a_rest(resting):
+    resting.dispatcher.tell(resting.actor, DiskFullUpdate(full=True))
+    assert not any(resting.rests() for _ in range(2))
 
 
 def test_growth_is_refused_before_entries_are(disk: Disk) -> None:

@@ -37,6 +37,7 @@ from actcd.actors.raft.actor import only_last_acknowledgement
 from actcd.actors.raft.events import shown
 from actcd.actors.runtime.address import Delivery
 from actcd.core.errors import LeaderChanged, NoSpace, ProposalDropped, TimeoutDueToConnectionLost
+from actcd.core.raft import growth
 from actcd.core.raft.lag import LagLevel
 from actcd.core.raft.messages import (
     ConfChange,
@@ -448,6 +449,14 @@ def test_questions_are_answered_on_the_actors_own_thread() -> None:
     assert (status.token, status.outcome["commit"]) == (7, raft.node.commit)
     assert unapplied == UnappliedEntries(raft.node.log.bytes_after(raft.node.applied), alone=True)
     assert raft.node.growth_room == 5
+
+
+def test_the_end_of_a_boundless_room_is_reported_once_without_a_question() -> None:
+    raft, answer = alone(), FakeMailbox()
+    raft.tell(ReportUnapplied(answer, growth.BOUNDLESS), Tick(0.0))
+    raft.node.growth_room = 5
+    raft.tell(Tick(0.0), Tick(0.0), ReportUnapplied(answer, 5), Tick(0.0))
+    assert [each.majority_growth_room for each in answer.messages] == [growth.BOUNDLESS, 5, 5]
 
 
 def test_an_applied_change_changes_the_configuration() -> None:
