@@ -32,7 +32,7 @@ CAUGHT_BY = {
     "acknowledge-before-sync": 1,
     "cache-is-durable": 9,
     "checkpoint-before-commit": 8,
-    "entries-behind-snapshot": 8,
+    "entries-behind-snapshot": 4,
     "hang-at-second-snapshot": 8,
     "header-of-the-newest": 3,
     "index-named-early": 13,
