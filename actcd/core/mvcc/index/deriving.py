@@ -62,26 +62,31 @@ def _saved_index(backend: Backend, progress: ReportProgress) -> tuple[KeyIndex, 
         index, compacted = decode_index(backend.load_index(name, progress))
     except (OSError, ValueError) as error:
         return KeyIndex(), f"the saved key index is unusable: {error}"
-    if read_compact_revision(backend) > compacted:
-        _drop_compacted(index, backend)
+    if (compact_revision := read_compact_revision(backend)) > compacted:
+        _drop_compacted(index, backend, compact_revision)
     return index, ""
 
 
-def _drop_compacted(index: KeyIndex, reader: Reader) -> None:
+def _drop_compacted(index: KeyIndex, reader: Reader, compact_revision: int) -> None:
     """Drop the keys whose latest record a later compaction has removed, because it may have removed a tombstone, too.
 
     If such a key still exists, a later record adds it again. All its earlier records are gone, since a compaction
     removes those of a key in order.
+
+    A key's latest put is removed only if a change that the index lacks is compacted, too. That is not so after a
+    restore, so its live keys are not looked up.
     """
     index.unsaved_bytes += _LOOKUP_COST_BYTES * index.stored_count
-    cursor = index.locate(b"")
+    cursor, keeps_puts = index.locate(b""), compact_revision <= index.revision
     while cursor.reach_key():
-        if _is_removed(cursor, reader):
-            cursor = index.drop_run(cursor, lambda each: _is_removed(each, reader))
+        if _is_removed(cursor, reader, keeps_puts=keeps_puts):
+            cursor = index.drop_run(cursor, lambda each: _is_removed(each, reader, keeps_puts=keeps_puts))
         else:
             cursor.slot += 1
 
 
-def _is_removed(cursor: Cursor, reader: Reader) -> bool:
+def _is_removed(cursor: Cursor, reader: Reader, *, keeps_puts: bool) -> bool:
     rows, row = row_of(cursor)
+    if keeps_puts and not rows[row + PLACE] & 1:
+        return False
     return not reader.record_bytes(rows[row + MAIN], rows[row + PLACE])

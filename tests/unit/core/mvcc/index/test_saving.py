@@ -18,6 +18,7 @@ from actcd.core.mvcc.index.saving import (
     is_due,
 )
 from actcd.core.mvcc.store import Store
+from actcd.core.progress import ignore_progress
 from tests.support.large_revisions import save_indexes_often
 from tests.support.sources import needs_sources
 from tests.support.stores import compact, delete, put
@@ -164,6 +165,24 @@ def test_the_keys_are_looked_up_only_after_a_later_compaction(backend):
     put(store, b"c")
     store.close()
     assert Store.open(backend).key_index.unsaved_bytes == 0
+
+
+@needs_sources
+@pytest.mark.parametrize(("compact_revision", "put_lookups"), [(5, []), (6, [(3, 0), (5, 0)])])
+def test_puts_are_looked_up_only_after_a_compaction_beyond_the_saved_index(
+    backend, monkeypatch, compact_revision, put_lookups
+):
+    """The index is saved at revision 5. The deleted key leaves it in both cases."""
+    store, lookups, record_bytes = Store.open(backend), [], backend.record_bytes
+    delete(store, b"bb")
+    put(store, b"c")
+    store.staging.change(SAVED_INDEX, backend.save_index(encode_index(store.key_index, -1), 0))
+    put(store, b"d")
+    compact(store, compact_revision)
+    store.flush()
+    monkeypatch.setattr(backend, "record_bytes", lambda *change: lookups.append(change) or record_bytes(*change))
+    index, _ = deriving.open_index(backend, ignore_progress)
+    assert (index.stored_count, sorted(set(lookups) - {(4, 1)})) == (3, put_lookups)
 
 
 def test_a_stop_saves_no_index_for_few_records(backend, monkeypatch):
