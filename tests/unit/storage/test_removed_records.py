@@ -3,10 +3,12 @@
 import errno
 import os
 from contextlib import closing
-from itertools import count
+from itertools import chain, count
 from random import Random
 
 import pytest
+from librt.vecs import vec
+from mypy_extensions import i64
 
 from actcd.core.mvcc.backend import MemoryBackend
 from actcd.core.mvcc.key_encoding import record_key
@@ -136,6 +138,21 @@ def test_records_that_are_removed_during_a_rewrite_stay_removed(tmp_path, monkey
         assert dict(earlier.scan(b"r", b"s")) == then
     with closing(open_leveldb(tmp_path, durable=False)) as backend:
         expect_kept()
+
+
+@pytest.mark.parametrize("removed", [[], [3], [9], [0, 2, 4, 11, 19], range(3, 19), range(20)], ids=str)
+def test_all_scans_leave_out_exactly_the_removed_records(tmp_path, removed):
+    """The scans begin and end within the file."""
+    records = [(record_key(2 + number, 0), b"x" * number) for number in range(20)]
+    kept = [records[number] for number in range(3, 19) if number not in removed]
+    span, nothing = (records[3][0], records[19][0]), vec[i64]()
+    with closing(open_leveldb(tmp_path, durable=False)) as backend:
+        backend.write(records)
+        backend.write([(records[number][0], None) for number in removed])
+        parts = [part for at, kv in kept for part in (at[1:], kv)]
+        assert list(backend.scan(*span)) == kept
+        assert list(chain(*backend.record_parts(*span, nothing))) == parts
+        assert list(chain(*backend.record_part_sizes(*span, nothing))) == list(map(len, parts))
 
 
 def fill(store):
