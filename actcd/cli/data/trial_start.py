@@ -8,7 +8,7 @@ from __future__ import annotations
 import sys
 from contextlib import closing
 from random import Random
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from actcd.config.schema import Config
 from actcd.daemon.bootstrap.datadir import Content, DataDirectory
@@ -17,7 +17,17 @@ from actcd.storage.leveldb import open_leveldb
 from actcd.wal.log import exists
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
+
+    import structlog
+
+
+class _NoLog:
+    """Drops the lines of all levels. Importing the member's logger would take a tenth of a small restore."""
+
+    def __getattr__(self, _level: str) -> Callable[..., None]:
+        return lambda *_message, **_fields: None
 
 
 def start_on_trial(data_dir: Path, wal_dir: Path, store: Path) -> None:
@@ -27,7 +37,6 @@ def start_on_trial(data_dir: Path, wal_dir: Path, store: Path) -> None:
     StorageError, WalError or OSError.
     """
     from actcd.daemon.bootstrap.storage import BootstrapEnv, bootstrap_storage  # the other tools start without these
-    from actcd.daemon.logging.logger import make_logger
 
     assert exists(wal_dir, DISK), "a start would create a new cluster"
     config = Config()
@@ -37,7 +46,6 @@ def start_on_trial(data_dir: Path, wal_dir: Path, store: Path) -> None:
     )
     directory = DataDirectory(data_dir, wal_dir, Content.MEMBER, -1)  # the caller keeps members away
     env = BootstrapEnv(DISK, lambda _final_path, make_room: open_leveldb(store, make_room), Random())
-    silent = make_logger(config.logging._replace(log_outputs=("/dev/null",)))
-    started = bootstrap_storage(config, directory, env, silent)
+    started = bootstrap_storage(config, directory, env, cast("structlog.stdlib.BoundLogger", _NoLog()))
     with closing(started.wal):
         started.applier.close()

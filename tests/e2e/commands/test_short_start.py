@@ -6,17 +6,31 @@ import sys
 
 import pytest
 
+from actcd.core.mvcc.backend import MemoryBackend
+from actcd.core.mvcc.store import Store
+from actcd.storage.bbolt.export import export
 from tests.e2e.harness import ACTCD, LONG_TIMEOUTS, Program, Server, real_etcd, running
 
 pytestmark = pytest.mark.e2e
+
+
+def modules_of(*words):
+    command = [sys.executable, "-X", "importtime", "-m", "actcd", *words]
+    done = subprocess.run(command, env=os.environ | LONG_TIMEOUTS, capture_output=True, text=True, check=True)
+    return {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
 
 
 @pytest.mark.parametrize("program", [lambda: Program("actcd", ACTCD), real_etcd], ids=["actcd", "etcd"])
 def test_a_successful_put_needs_no_decoder_of_headers(program, tmp_path):
     """The client knows the usual headers of these two servers, but not those of `engine: grpcio`."""
     with running(Server(program(), tmp_path)) as server:
-        command = [sys.executable, "-X", "importtime", "-m", "actcd", "put", "a", "b", "--endpoints", server.endpoint]
-        done = subprocess.run(command, env=os.environ | LONG_TIMEOUTS, capture_output=True, text=True, check=True)
-    loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
+        loaded = modules_of("put", "a", "b", "--endpoints", server.endpoint)
     assert "actcd.client.headers" in loaded
     assert not loaded & {"dataclasses", "hpack", "logging", "pathlib"}
+
+
+def test_the_trial_start_of_a_restore_needs_no_network_and_no_logger(tmp_path):
+    export(Store.open(MemoryBackend()).view(), tmp_path / "snapshot.db", with_hash=True)
+    loaded = modules_of("snapshot", "restore", tmp_path / "snapshot.db", "--data-dir", tmp_path / "new")
+    assert "actcd.daemon.bootstrap.storage" in loaded
+    assert not loaded & {"asyncio", "ssl", "structlog"}
