@@ -9,7 +9,7 @@ from typing import Final
 _LABEL: Final = re.compile(r"[!-~]+")
 _MAILBOX: Final = re.compile(
     r"""(?: "(?P<quoted> (?:[^\0\t\n\r"\\] | \\[^\0\n\r])* )" | (?P<plain> (?:[\w!#$%&'*+/=?^`{|}~.-] | \\.)+ ) )
-        @(?P<domain> .* )""",
+        @(?P<domain> [^@]* )""",
     re.ASCII | re.DOTALL | re.VERBOSE,
 )
 _URI: Final = re.compile(

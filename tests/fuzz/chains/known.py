@@ -50,6 +50,7 @@ REFUSED = {
     "intermediate of version 1": ({}, MALFORMED["version 1 with extensions"], {}),
     "excluded mailbox in quotes": (names('mail:"a"@b.test'), limits([], ["mail:a@b.test"])),
     "no mailbox below constraints": (names("mail:b.test"), limits(["mail:b.test"])),
+    "two domains in a mailbox below constraints": (names("mail:a@b@b.test"), limits(["dns:b.test"])),
     "no domain below constraints": (names("dns:a..b.test"), limits(["dns:b.test"])),
     "URI with an address below constraints": (names("uri:x://10.1.2.3:80"), limits(["dns:b.test"])),
     "URI with IPv6 below constraints": (names("uri:x://[::1]"), limits(["dns:b.test"])),
