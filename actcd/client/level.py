@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 PAGE_KEYS_MAX: Final = 1000
 FIRST_PAGE_KEYS: Final = 16
-KEYS_PER_CHILD: Final = 100
+KEYS_PER_CHILD: Final = 400
 BYTES_PER_CHILD: Final = 64 * 1024
 """Reading this many keys, or this many bytes, costs about as much as another call."""
 

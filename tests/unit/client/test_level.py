@@ -75,7 +75,7 @@ def test_large_folders_are_skipped_and_each_key_is_counted_a_few_times():
     assert store.counted < 15 * len(store.keys)
 
 
-@pytest.mark.parametrize("size", [1, 10, 60])
+@pytest.mark.parametrize("size", [1, 10, 60, 100])
 def test_small_folders_are_read_through_in_full_pages(size):
     _, sizes = listed(folders(12_000 // size, size), b"k/")
     assert len(sizes) < 25
