@@ -6,6 +6,7 @@ import gc
 import os
 import signal
 import sys
+from importlib.util import LazyLoader, find_spec, module_from_spec
 from io import TextIOWrapper
 from typing import NoReturn
 
@@ -32,6 +33,7 @@ def main() -> NoReturn:
         for number in (signal.SIGINT, signal.SIGPIPE):
             end_on(number)
         os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # the command reports gRPC's errors itself
+        _import_when_used("google.protobuf.internal.python_message")  # protobuf imports it, but uses its C code
         from actcd.cli.client.program import main as run_client  # after GRPC_VERBOSITY is set
 
         run_client()
@@ -41,6 +43,16 @@ def main() -> NoReturn:
     from actcd.cli.serve.main import main as run  # after the collector is disabled
 
     run()
+
+
+def _import_when_used(name: str) -> None:
+    """Let the module *name*, if it exists, run only when one of its attributes is used."""
+    if name not in sys.modules and (found := find_spec(name)) and found.loader:
+        found.loader = LazyLoader(found.loader)
+        module = sys.modules[name] = module_from_spec(found)
+        found.loader.exec_module(module)
+        package, _, last = name.rpartition(".")
+        setattr(sys.modules[package], last, module)  # otherwise "from package import" would inspect it
 
 
 if __name__ == "__main__":
