@@ -15,7 +15,7 @@ from actcd.cli.archive.points import noted_points
 from actcd.cli.archive.restore import note_unknown_leases
 from actcd.cli.client.errors import CommandError
 from actcd.cli.command import Command
-from actcd.cli.data.new_directory import RestoreError
+from actcd.cli.data.errors import RestoreError
 from actcd.cli.tools.output import ProgressLine, put_line
 from actcd.core.sizes import human_size
 from actcd.daemon.process.rlimit import raise_limit_fully

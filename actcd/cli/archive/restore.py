@@ -27,7 +27,7 @@ from actcd.cli.archive.common import (
 from actcd.cli.archive.points import chosen_point
 from actcd.cli.client.errors import EXIT_BAD_ARGUMENTS, CommandError
 from actcd.cli.command import Command
-from actcd.cli.data.new_directory import RestoreError
+from actcd.cli.data.errors import RestoreError
 from actcd.cli.data.restore import restore
 from actcd.cli.option import switch
 from actcd.cli.tools.output import ProgressLine, put_line, put_message

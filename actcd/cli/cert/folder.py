@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from actcd.cli.cert.authority import Authority, browser_file, holder_of, is_pair, new_authority, new_key
-from actcd.cli.tools.offline import NotUsable
+from actcd.cli.data.errors import NotUsable
 from actcd.config.certificates import CA_FILE
 from actcd.daemon.tls.x509 import validity_of
 from actcd.files.datasync import sync_folder_if_possible

@@ -64,8 +64,10 @@ def count_running(client: CommandClient, request: DiskUsageRequest, progress: Pr
 
 def count_stopped(path: Path, request: DiskUsageRequest, progress: ProgressLine) -> Counted:
     """Count a snapshot or a data directory, without changing it. Raises CommandError or OSError."""
+    from actcd.cli.data.errors import NotUsable
     from actcd.cli.data.sorted_versions import sorted_versions  # a running actcd needs none of these
-    from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, locate_store, lock_store, open_store
+    from actcd.cli.tools.offline import Kind, locate_store, lock_store, open_store
+    from actcd.cli.tools.offline_flags import LOCK_TIMEOUT
     from actcd.core.usage.stored_versions import stored_versions
     from actcd.storage.bbolt.pages import BoltError
     from actcd.storage.schema import StorageError

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 import structlog
 
 from actcd.actors.seat.wire import ask_seat
-from actcd.cli.tools.offline import NotUsable
+from actcd.cli.data.errors import NotUsable
 from actcd.core.seats.status import status
 from actcd.core.seats.survey import Survey
 from actcd.daemon.listeners.peer_dialer import peer_client

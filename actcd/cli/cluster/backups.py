@@ -13,9 +13,9 @@ from actcd.cli.archive.common import checked_url, described, filled_option, open
 from actcd.cli.archive.points import is_foreign, owner_of
 from actcd.cli.archive.restore import STATE_FLAGS, chosen_state, save_state
 from actcd.cli.command import BadArguments
+from actcd.cli.data.errors import NotUsable
 from actcd.cli.data.recover import save_stopped, shortcomings
 from actcd.cli.option import switch
-from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import ProgressLine
 from actcd.daemon.bootstrap.founding import find_predecessor
 from actcd.daemon.seats.elsewhere import runs_elsewhere

@@ -12,8 +12,8 @@ from actcd.cli.cluster.repair import REPAIRS
 from actcd.cli.cluster.settings import SHARED, config_of, with_flags
 from actcd.cli.cluster.showing import failing_extensions, status_json, status_text
 from actcd.cli.command import BadArguments, Command
+from actcd.cli.data.errors import NotUsable
 from actcd.cli.option import duration_option, text_option, write_out
-from actcd.cli.tools.offline import NotUsable
 from actcd.cli.tools.output import put_line, put_message, put_warnings
 from actcd.core.printable import printable
 from actcd.core.seats.status import why_not_stop

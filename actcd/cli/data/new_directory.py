@@ -11,6 +11,7 @@ from __future__ import annotations
 from contextlib import ExitStack, contextmanager, suppress
 from typing import TYPE_CHECKING, NamedTuple
 
+from actcd.cli.data.errors import RestoreError
 from actcd.cli.data.owners import give_to_owner
 from actcd.cli.data.trial_start import start_on_trial
 from actcd.core.raft.bootstrap import BOOTSTRAP_TERM
@@ -30,10 +31,6 @@ from actcd.wal.replay import Replayer
 if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
-
-
-class RestoreError(Exception):
-    """The snapshot cannot be restored with these options.  The text is for the operator."""
 
 
 class NewDirectory(NamedTuple):

@@ -84,7 +84,8 @@ def _advise_owner(path: Path, problem: str) -> None:
 
 def _convert(data_dir: Path, wal_dir: Path) -> None:
     from actcd.cli.data.convert import KEPT_BBOLT, copy_original, to_actcd  # only needed at one start
-    from actcd.cli.tools.offline import LOCK_TIMEOUT, locate_store, lock_store
+    from actcd.cli.tools.offline import locate_store, lock_store
+    from actcd.cli.tools.offline_flags import LOCK_TIMEOUT
     from actcd.cli.tools.output import ProgressLine
     from actcd.cli.tools.programs import REFUSALS
 

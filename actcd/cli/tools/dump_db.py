@@ -14,9 +14,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from actcd.cli.command import Command, Word
+from actcd.cli.data.errors import NotUsable
 from actcd.cli.option import number_option, switch, write_out
 from actcd.cli.tools.bucket_items import describe_item, raw
-from actcd.cli.tools.offline import LOCK_TIMEOUT, Kind, NotUsable, locate_store, lock_store, open_store
+from actcd.cli.tools.offline import Kind, locate_store, lock_store, open_store
+from actcd.cli.tools.offline_flags import LOCK_TIMEOUT
 from actcd.cli.tools.output import ProgressLine, put_line, table
 from actcd.core import crc32c
 from actcd.core.mvcc.key_encoding import Bucket

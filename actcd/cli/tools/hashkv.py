@@ -10,9 +10,11 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from actcd.cli.command import Command, Word
+from actcd.cli.data.errors import NotUsable
 from actcd.cli.image.snapshot_folder import located
 from actcd.cli.option import number_option, write_out
-from actcd.cli.tools.offline import LOCK_TIMEOUT, NotUsable, locate_store, lock_store, open_store
+from actcd.cli.tools.offline import locate_store, lock_store, open_store
+from actcd.cli.tools.offline_flags import LOCK_TIMEOUT
 from actcd.cli.tools.output import ProgressLine, put_line, table
 from actcd.core import crc32c
 from actcd.core.errors import EtcdError

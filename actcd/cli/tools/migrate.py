@@ -16,20 +16,12 @@ from google.protobuf.unknown_fields import UnknownFieldSet
 
 from actcd.cli.command import BadArguments, Command
 from actcd.cli.data.convert import KEPT_BBOLT, to_actcd, to_etcd
+from actcd.cli.data.errors import NotUsable
 from actcd.cli.data.member_log import member_log
 from actcd.cli.data.store_size import put_size
 from actcd.cli.option import Option, choice_option, switch, text_option
-from actcd.cli.tools.offline import (
-    LOCK_TIMEOUT,
-    UNUSED_FORMAT,
-    WAL_DIR,
-    Kind,
-    NotUsable,
-    find_member,
-    lock_store,
-    open_store,
-    open_to_change,
-)
+from actcd.cli.tools.offline import Kind, find_member, lock_store, open_store, open_to_change
+from actcd.cli.tools.offline_flags import LOCK_TIMEOUT, UNUSED_FORMAT, WAL_DIR
 from actcd.cli.tools.output import ProgressLine, put_line
 from actcd.core.apply.foreign_entry import decode_request
 from actcd.core.apply.v2_request import v2_request

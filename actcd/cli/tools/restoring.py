@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from actcd.cli.command import BadArguments
-from actcd.cli.data.restore import RestoreOptions
 from actcd.cli.data.store_size import put_size
 from actcd.cli.names import has_etcds_name
 from actcd.cli.option import number_option, switch, text_option
@@ -17,7 +16,7 @@ from actcd.inputs.kinds import Input
 
 if TYPE_CHECKING:
     from actcd.cli.command import Invocation
-    from actcd.cli.data.restore import Restored
+    from actcd.cli.data.restore import Restored, RestoreOptions
     from actcd.cli.option import Option
 
 DEFAULT_NAME: Final = "default"
@@ -69,6 +68,8 @@ def _marked_bump(given: Invocation) -> int | None:
 
 def restore_options(given: Invocation, snapshot: Path, *, skip_hash_check: bool) -> RestoreOptions:
     """Return the options in the flags.  Raises BadArguments."""
+    from actcd.cli.data.restore import RestoreOptions  # imports the store
+
     data_dir = Path(given[DATA_DIR] or f"{given[NAME]}.etcd")
     try:
         return RestoreOptions(

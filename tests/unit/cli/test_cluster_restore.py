@@ -6,8 +6,8 @@ import pytest
 
 from actcd.cli.cluster.backups import check_archive_folder
 from actcd.cli.cluster.repair import REPAIRS, _undoing
+from actcd.cli.data.errors import NotUsable
 from actcd.cli.parser import read
-from actcd.cli.tools.offline import NotUsable
 
 
 @pytest.fixture

@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from actcd.cli.data.convert import NotConvertible, _refuse_v2_keys
+from actcd.cli.data.convert import _refuse_v2_keys
+from actcd.cli.data.errors import NotConvertible
 from actcd.cli.data.member_log import MemberLog
 from actcd.cli.data.v2_keys import v2_keys
 from actcd.core.raft.messages import ConfState, Entry, EntryType, Snapshot, SnapshotMetadata
