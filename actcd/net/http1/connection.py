@@ -78,11 +78,16 @@ class Http1Connection(Receiver):
         return False
 
     def eof_received(self) -> bool:
-        """Answer the requests that have arrived completely, then close.  Called by the transport."""
+        """Answer the requests that have arrived completely, then close.  Called by the transport.
+
+        With TLS, cancel them instead, as etcd does.  Only tools such as nc close half of a connection, and the write of
+        a client that has left must not wait for a leader.
+        """
         is_waiting = self.queued or self.output.is_full
         if not self._closing and (is_waiting if self._response is None else self._response.allows_eof):
             self._ended = True
-            return True
+            if not self._is_secure:
+                return True
         if self._response is None:
             self.output.flush_all()  # the rest of a complete response
         return False

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from actcd.net.fair_queue import READ_AHEAD_BYTES_MAX
-from actcd.net.http1.connection import IDLE_TIMEOUT_S
+from actcd.net.http1.connection import IDLE_TIMEOUT_S, Http1Connection
 from actcd.net.http1.parser import FIELDS_MAX, HttpFaultError, RequestParser
 from actcd.net.http1.response import encode_head
 from actcd.net.http2 import frames
@@ -289,6 +289,15 @@ def test_half_closed_client_gets_its_answer() -> None:
     assert browser.received() == ok(b"a")
     assert browser.transport.sent_eof
     assert not Browser().connection.eof_received()
+
+
+def test_half_of_a_tls_connection_is_not_kept() -> None:
+    """Its client has given up, and its write could overwrite a newer one."""
+    browser = Browser()
+    browser.transport.get_extra_info = {"peername": ("192.0.2.1", 4321), "ssl_object": object()}.get
+    browser.connection = Http1Connection(browser.world.commons, browser.transport)
+    browser.ask(b"GET /hold HTTP/1.1\r\nHost: h\r\n\r\n")
+    assert not browser.connection.eof_received()
 
 
 def test_slow_reader_is_not_read() -> None:
