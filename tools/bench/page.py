@@ -74,6 +74,7 @@ TOPICS: Final = (
         "the latency or processor time of sequential puts of a single client",
         "actcd gains by handling requests in batches. A request that arrives alone bears the fixed costs of a batch.",
     ),
+    Topic("^idle", "the processor time of idle members", "Each heartbeat and each check of the disk wakes Python."),
     Topic("^memory, empty", "the memory of an empty member", "Python and its libraries take much of it."),
     Topic(
         "engine: grpcio",
