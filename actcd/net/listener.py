@@ -102,7 +102,7 @@ class NativeListener:
         if self._server is None:
             await self.start([])
         assert self._server is not None
-        Transport(connected, MuxConnection(self._server), connected.getpeername()).start()
+        Transport(connected, MuxConnection(self._server)).start()
 
     def forget_routes(self) -> None:
         """Empty the connections' caches of requests, which contain their methods."""

@@ -52,8 +52,8 @@ class Transport:
 
     def __init__(self, connected: socket.socket, protocol: Receiver, peer: object = None) -> None:
         self._info: dict[str, Any] = {"socket": connected, "peername": peer}
-        with suppress(OSError):  # a Unix socket has no such option, and macOS rejects both after a reset
-            self._info["sockname"] = connected.getsockname()
+        with suppress(OSError):  # a Unix socket has no such option, and macOS rejects these calls after a reset
+            self._info |= {"sockname": connected.getsockname(), "peername": peer or connected.getpeername()}
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connected.setblocking(False)
         self._socket, self._descriptor = withhold_socket(connected), connected.fileno()
