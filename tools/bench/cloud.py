@@ -32,7 +32,8 @@ from tools.bench.rows import PUT, SECONDS_MIN, Bench, Row
 SYNCS_MS: Final = (2, 10)
 ROUND_TRIP_S: Final = 0.001
 CROWD: Final = (h2load.Clients(34, 10), h2load.Clients(33, 10), h2load.Clients(33, 10))
-FLEET: Final = (h2load.Clients(334, 1), h2load.Clients(333, 1), h2load.Clients(333, 1))
+FLEET: Final = tuple(h2load.Clients(count, 1, ("--warm-up-time=5s", "--groups=P-256")) for count in (334, 333, 333))
+"""h2load hangs if a handshake outlasts its run, so these connections get more time, and a fast curve."""
 PROBES_COUNT: Final = 40
 CONTROL_PORT, HTTP_PORT = 2381, 2382
 

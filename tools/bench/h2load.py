@@ -17,8 +17,6 @@ from typing import Final
 from google.protobuf.message import Message
 
 WARM_UP_MS: Final = 500
-CONNECTION_MS: Final = 15
-"""Warm-up for each connection with TLS, if that is longer, so that the handshakes are not measured."""
 RUN_TIMEOUT_S: Final = 120.0
 
 
@@ -28,6 +26,8 @@ class Clients:
 
     connections: int
     streams: int
+    warm_up: tuple[str, ...] = (f"--warm-up-time={WARM_UP_MS}ms",)
+    """The options of h2load for the time before the measurement."""
 
     @property
     def count(self) -> int:
@@ -70,8 +70,7 @@ def run(
     """Send *request* to *method* repeatedly for *seconds*.  Exits if any call fails."""
     log_path = directory / "h2load.log"
     log_path.unlink(missing_ok=True)
-    warm_up_ms = max(WARM_UP_MS, clients.connections * CONNECTION_MS if scheme == "https" else 0)
-    options = [f"--duration={seconds * 1000:.0f}ms", f"--warm-up-time={warm_up_ms}ms", f"--log-file={log_path}"]
+    options = [f"--duration={seconds * 1000:.0f}ms", *clients.warm_up, f"--log-file={log_path}"]
     done_count = call(f"{scheme}://{endpoint}", method, request, clients, options, directory, seconds)
     latencies_ms = sorted(int(line.split()[2]) / 1000 for line in log_path.read_text().splitlines())
     return Run(
@@ -90,7 +89,6 @@ def call(
     message = request.SerializeToString()
     options = [
         *options,
-        "--groups=P-256",  # systems prefer different curves, and h2load hangs if a handshake outlasts its run
         f"--clients={clients.connections}",
         f"--max-concurrent-streams={clients.streams}",
         "--header=content-type: application/grpc",
