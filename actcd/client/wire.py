@@ -78,7 +78,8 @@ class _Tls:
         if not self.is_ready and self._codec.is_ready:
             from actcd.client.tls import settled_context
 
-            self.is_ready, self._codec.session.context = True, settled_context()
+            self.is_ready = True
+            self._codec.session.context = settled_context()
         return plain
 
     def _describe(self, error: ssl.SSLError) -> str:

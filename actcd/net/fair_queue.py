@@ -50,8 +50,9 @@ PIECE_BYTES: Final = 4096
 """Approximate input that is handled in one step: some forty puts, or a single larger message."""
 
 READ_AHEAD_BYTES_MAX: Final = 64 * 1024
-HURRIED_AHEAD_BYTES_MAX: Final = 512 * 1024
 """A connection with more unhandled input than this is not read from until the queue serves it."""
+HURRIED_AHEAD_BYTES_MAX: Final = 512 * 1024
+"""The same limit for HTTP/2 after `hurry`."""
 
 
 class QueuedConnection(Protocol):

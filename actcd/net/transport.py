@@ -27,7 +27,7 @@ READS_A_TURN: Final = 8
 
 @mypyc_attr(allow_interpreted_subclasses=True)
 class Receiver:
-    """A protocol on a transport, with the methods of asyncio's.  An exception ends only this connection."""
+    """The protocol that a transport calls, like `asyncio.Protocol`.  Its exceptions end only this connection."""
 
     def connection_made(self, transport: Transport) -> None: ...
 
@@ -41,7 +41,7 @@ class Receiver:
         """Stop writing: the unsent bytes are above their high limit."""
 
     def resume_writing(self) -> None:
-        """Continue: they are down to their low limit."""
+        """Continue to write: the unsent bytes are down to their low limit."""
 
     def connection_lost(self, exc: Exception | None) -> None: ...
 
@@ -52,7 +52,7 @@ class Transport:
 
     def __init__(self, connected: socket.socket, protocol: Receiver, peer: object = None) -> None:
         self._info: dict[str, Any] = {"socket": connected, "peername": peer}
-        with suppress(OSError):  # a Unix socket has no such option, and macOS rejects these calls after a reset
+        with suppress(OSError):  # a Unix socket has no TCP_NODELAY, and macOS rejects these calls after a reset
             self._info |= {"sockname": connected.getsockname(), "peername": peer or connected.getpeername()}
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         connected.setblocking(False)
@@ -64,7 +64,7 @@ class Transport:
         self._high_bytes, self._low_bytes = 64 << 10, 16 << 10
         self._is_full = self._is_reading = self._is_closing = self._is_lost = False
         self._has_input = self._has_output = True
-        """Whether that half of the connection is open."""
+        """Whether the input, and the output, have not ended yet."""
 
     def start(self) -> None:
         """Pass the connection to its protocol."""
@@ -75,7 +75,7 @@ class Transport:
         """Encrypt all further bytes with *tls*, whose handshake is complete."""
         self._tls = tls
         self._info |= {"ssl_object": tls.session, "peercert": tls.session.getpeercert()}
-        self._decrypt(tls, b"")
+        self._decrypt(tls, b"")  # the end of the input may have arrived with the handshake
 
     def get_extra_info(self, name: str) -> Any:
         """Return `socket`, `sockname` or `peername`, and with TLS `ssl_object` or `peercert`; else None."""

@@ -27,7 +27,7 @@ def handle_loop_error(
 
 
 def _stayed_in_libraries(error: Exception) -> bool:
-    """Whether *error* has interrupted none of our code, like an accept() without free descriptors."""
+    """Whether *error* has interrupted only the code of libraries, and none of ours."""
     modules = [frame.f_globals.get("__name__", "") for frame, _ in walk_tb(error.__traceback__)]
     if modules == ["asyncio.events"]:  # the call of a callback has failed
         return False

@@ -111,7 +111,7 @@ class Http1Connection(Receiver):
             self._response.drained()
         self._advance()
         if self._ended:
-            self._server.handle_later(self)  # which closes
+            self._server.handle_later(self)  # proceed() closes the connection
         self._update_reading()
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -193,7 +193,7 @@ class Http1Connection(Receiver):
             self._read_open_body(self._open_body)
         if self._closing or self._response is not None or self.output.is_full:
             return
-        if self._transport.is_closing():  # it may be about to notify this protocol, and not one that takes over
+        if self._transport.is_closing():  # its loss must reach this protocol, and not one that takes over
             return
         try:
             if self._server.take_over is not None and self._hand_over(self._server.take_over):

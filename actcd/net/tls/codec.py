@@ -10,6 +10,7 @@ from contextlib import suppress
 from typing import Final
 
 _RECORD_BYTES_MAX: Final = 16 << 10
+"""The largest plain text of a TLS record, so that a read leaves nothing inside OpenSSL."""
 
 
 class TlsCodec:
